@@ -272,8 +272,8 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
                          desired.info.epoch.version};
   options.joins = !is_first;
   options.unindexed_scan_max = options_.unindexed_scan_max;
-  // The log is created last and destroyed first (see the class comment), so if it exists, the
-  // shard's files must exist too.
+  // The log is created last, and a tombstoned replica is never opened (see the class comment), so
+  // if the log exists, the shard's files must exist too.
   options.must_exist = environment_.host->HasLog(GroupOf(key.shard));
   VECTRON_RETURN_IF_ERROR(CheckLocalState(key, desired, options.must_exist));
   // Creating a shard requires free disk space.
@@ -327,14 +327,8 @@ void ShardLifecycle::RetryLater(const ReplicaKey& key) {
 }
 
 void ShardLifecycle::Destroy(const ReplicaKey& key) {
-  const Status status = environment_.host->DestroyGroup(GroupOf(key.shard));
-  // SHARD_NOT_FOUND means that the group was already destroyed before a restart.
-  if (!status.ok() && ReasonOf(status) != Reason::kShardNotFound) {
-    VECTRON_LOG_WARN("worker: destroying {}: {}", NameOf(key), status.ToString());
-    return ScheduleAfter(options_.retry_delay, [key](ShardLifecycle* self) {
-      self->Submit([self, key] { self->Destroy(key); });
-    });
-  }
+  // This fails if the group is not running or the host is stopping.
+  environment_.host->StopGroup(GroupOf(key.shard)).IgnoreError();
   DeleteFiles(key);
 }
 
@@ -361,6 +355,19 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
     const Duration delay = in_use ? kInUseDelay : options_.retry_delay;
     return ScheduleAfter(delay, [key](ShardLifecycle* self) {
       self->Submit([self, key] { self->DeleteFiles(key); });
+    });
+  }
+  // This may block until there is disk space, so let other replicas delete their files first.
+  Submit([this, key] { DeleteLog(key); });
+}
+
+void ShardLifecycle::DeleteLog(const ReplicaKey& key) {
+  const Status status = environment_.host->DestroyGroup(GroupOf(key.shard));
+  // SHARD_NOT_FOUND means that the group has no log.
+  if (!status.ok() && ReasonOf(status) != Reason::kShardNotFound) {
+    VECTRON_LOG_WARN("worker: destroying {}: {}", NameOf(key), status.ToString());
+    return ScheduleAfter(options_.retry_delay, [key](ShardLifecycle* self) {
+      self->Submit([self, key] { self->DeleteLog(key); });
     });
   }
   MutexLock lock(mutex_);

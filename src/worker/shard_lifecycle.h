@@ -24,10 +24,11 @@ namespace vectron::worker {
 // untouched. Runs at most one task per shard at a time, on its own thread pool.
 //
 // Every step is safe to repeat after a crash. Opening creates the directory, then the store, then
-// the Raft group. Destroying proceeds in reverse order. A new replica waits until any other replica
-// of the same shard has been removed from the node. A group member that has lost its log or its
-// directory is not recreated, because the group relies on its votes and acknowledgments. It is
-// reported to placement (ReplicaReport::failure), which replaces it.
+// the Raft group. Destroying deletes the directory before the log, because deleting the log is a
+// write, which a full disk blocks. The tombstone stays until both are gone. A new replica waits
+// until any other replica of the same shard has been removed from the node. A group member that has
+// lost its log or its directory is not recreated, because the group relies on its votes and
+// acknowledgments. It is reported to placement (ReplicaReport::failure), which replaces it.
 //
 // In unsafe recovery, a surviving replica of a shard that has permanently lost its quorum is
 // converted into a successor, which keeps its data and is the only member
@@ -161,6 +162,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void Destroy(const ReplicaKey& key);
   // Deletes the directory once the shard is no longer in use.
   void DeleteFiles(const ReplicaKey& key);
+  void DeleteLog(const ReplicaKey& key);
   // Returns true if a request still holds a shard that was removed from the table.
   bool IsInUse(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void HandOver(const ReplicaKey& key, ReplicaId successor);

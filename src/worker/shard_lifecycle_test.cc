@@ -105,7 +105,7 @@ TEST_F(ShardLifecycleTest, DroppedShardsAreDestroyed) {
   placement_.SetCollections({Collection("b", {17})});
   ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(ReplicaDirOf(16)); }));
   EXPECT_FALSE(host_->IsRunning(GroupOf(ShardId(16))));
-  EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
+  EXPECT_TRUE(WaitUntil([&] { return !host_->HasLog(GroupOf(ShardId(16))); }));
   EXPECT_EQ(ReasonOf(Upsert(16, {MakePoint(2)}).status()), Reason::kShardNotFound);
   EXPECT_EQ(*Count(17), 1u);
 }
@@ -171,8 +171,19 @@ TEST_F(ShardLifecycleTest, ShardDroppedWhileWorkerWasDownIsDestroyed) {
   StartWorker();
   WaitReady();
   ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(ReplicaDirOf(16)); }));
-  EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
+  EXPECT_TRUE(WaitUntil([&] { return !host_->HasLog(GroupOf(ShardId(16))); }));
   EXPECT_TRUE(host_->HasLog(GroupOf(ShardId(17))));
+}
+
+TEST_F(ShardLifecycleTest, DropInterruptedAfterFileRemovalIsCompleted) {
+  StartWith({Collection("a", {16})});
+  ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
+  Crash();
+  std::filesystem::remove_all(ReplicaDirOf(16));
+  placement_.SetCollections({});
+  StartWorker();
+  ASSERT_TRUE(WaitUntil([&] { return placement_.IsSettled(); }));
+  EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
 }
 
 TEST_F(ShardLifecycleTest, DropInterruptedAfterLogRemovalIsCompleted) {

@@ -14,13 +14,17 @@ constexpr uint64_t kBallastBytesMax = 8 << 20;
 Ballast::Ballast(const std::string& path, uint64_t reserve_bytes, LogFileSystem* file_system)
     : path_(path),
       dir_(path.substr(0, path.rfind('/'))),
-      bytes_(std::min(reserve_bytes / 32, kBallastBytesMax)),
+      bytes_(SizeFor(reserve_bytes)),
       file_system_(file_system) {
   const auto names = file_system->List(dir_);
   MutexLock lock(mutex_);
   // An existing file counts even if its size differs because of a crash or a changed setting.
   held_ = names.ok() &&
           std::find(names->begin(), names->end(), path.substr(dir_.size() + 1)) != names->end();
+}
+
+uint64_t Ballast::SizeFor(uint64_t reserve_bytes) {
+  return std::min(reserve_bytes / 32, kBallastBytesMax);
 }
 
 void Ballast::Release() {

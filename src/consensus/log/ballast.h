@@ -20,6 +20,8 @@ class Ballast {
   // `file_system` is not owned.
   Ballast(const std::string& path, uint64_t reserve_bytes, LogFileSystem* file_system);
 
+  static uint64_t SizeFor(uint64_t reserve_bytes);
+
   // Deletes the file.
   void Release();
   // Deletes the file if the free space is less than the ballast size.

@@ -13,6 +13,7 @@
 #include <cstdio>
 #include <cstring>
 #include <filesystem>
+#include <tuple>
 
 #include "base/atomic_file.h"
 
@@ -63,6 +64,13 @@ class PosixFile : public LogFile {
     if (ftruncate(fd_, static_cast<off_t>(size)) != 0) return FromErrno("truncating", path_);
     size_ = size;
     return OkStatus();
+  }
+
+  void Preallocate(uint64_t bytes) override {
+    if (bytes == 0) return Truncate(size_).IgnoreError();
+    // Not every file system supports this, and appends work without it.
+    std::ignore =
+        fallocate(fd_, FALLOC_FL_KEEP_SIZE, static_cast<off_t>(size_), static_cast<off_t>(bytes));
   }
 
   StatusOr<std::string> Read(uint64_t offset, size_t size) const override {

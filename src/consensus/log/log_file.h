@@ -25,6 +25,9 @@ class LogFile {
   // sync is unknown, even if a later sync succeeds.
   virtual Status Sync() = 0;
   virtual Status Truncate(uint64_t size) = 0;
+  // Allocates disk space for the next `bytes` of appends, if possible, without changing the size.
+  // Passing 0 releases such space, and so does Truncate.
+  virtual void Preallocate(uint64_t /*bytes*/) {}
   // Returns fewer than `size` bytes only at the end of the file.
   virtual StatusOr<std::string> Read(uint64_t offset, size_t size) const = 0;
   virtual uint64_t size() const = 0;

@@ -549,7 +549,11 @@ void LogStore::Release(const Chunk& chunk, GroupLog* log) {
 Status LogStore::Write(const LogBatch& batch) {
   if (!failed_.ok()) return failed_;
   Status status;
-  if (current_ == nullptr || current_->size() >= options_.segment_bytes) status = StartSegment();
+  // On a full disk, stay in the segment that has the headroom.
+  if (current_ == nullptr ||
+      (current_->size() >= options_.segment_bytes && HasSpaceForHeadroom())) {
+    status = StartSegment();
+  }
   if (status.ok()) status = AdvanceWatermarkToSegment();
   if (status.ok()) status = WriteRecord(batch);
   if (status.ok() && batch.must_sync()) status = SyncCurrent();
@@ -578,7 +582,21 @@ Status LogStore::Write(const LogBatch& batch) {
   } else if (batch.must_sync()) {
     DeleteDeadSegments().IgnoreError();
   }
+  RenewHeadroom();
   return OkStatus();
+}
+
+bool LogStore::HasSpaceForHeadroom() const {
+  if (options_.headroom_bytes == 0) return true;
+  const auto space = file_system_->GetSpace(options_.dir);
+  return !space.ok() || space->free_bytes >= 4 * options_.headroom_bytes;
+}
+
+void LogStore::RenewHeadroom() {
+  const uint64_t bytes = options_.headroom_bytes;
+  if (bytes == 0 || current_->size() + bytes / 2 <= headroom_end_ || !HasSpaceForHeadroom()) return;
+  current_->Preallocate(bytes);
+  headroom_end_ = current_->size() + bytes;
 }
 
 StatusOr<bool> LogStore::PurgeStep(uint64_t last) {
@@ -631,6 +649,7 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   const uint64_t start = current_->size();
   mutex_.Unlock();  // Do not block readers during the disk write.
   Status status = AppendWhitened(id, parts);
+  if (!status.ok()) headroom_end_ = 0;
   if (!status.ok() && !current_->Truncate(start).ok()) {
     // The partial record could not be removed, so nothing can be appended after it.
     failed_ = status =
@@ -724,7 +743,11 @@ Status LogStore::StartSegment() {
   status = WriteRecord(checkpoint);
   if (status.ok()) status = SyncCurrent();
   if (status.ok()) status = file_system_->SyncDir(options_.dir);
-  if (status.ok()) return OkStatus();
+  if (status.ok()) {
+    if (previous != nullptr && options_.headroom_bytes > 0) previous->Preallocate(0);
+    headroom_end_ = 0;
+    return OkStatus();
+  }
   // Roll back if the first record was not written, because nothing refers to the segment yet.
   // Otherwise keep the segment and fail all further writes.
   if (ReasonOf(status) == Reason::kDiskFull && current_->size() == kSegmentHeaderBytes) {

@@ -62,6 +62,10 @@ class LogStore {
   struct Options {
     std::string dir;
     uint64_t segment_bytes = 64 << 20;  // A segment ends with the record that reaches this size.
+    // Disk space kept allocated past the end of the log, so that it can record a drop on a full
+    // disk. Unlike the space of a deleted ballast file, no other writer can take it. It is renewed
+    // when half of it is used.
+    uint64_t headroom_bytes = 0;
   };
 
   // Reads and verifies the whole log. An incomplete record at the end, after the durable watermark,
@@ -198,6 +202,9 @@ class LogStore {
   Status AppendWhitened(uint64_t segment, std::span<const std::string_view> parts);
   Status SyncCurrent();  // Any error is permanent.
   Status StartSegment();
+  // Whether new headroom would leave enough space for a restart.
+  bool HasSpaceForHeadroom() const;
+  void RenewHeadroom();
   // Advances the watermark to the newest segment. Must precede that segment's second record.
   Status AdvanceWatermarkToSegment();
   Status AdvanceWatermark();
@@ -217,6 +224,7 @@ class LogStore {
   uint64_t next_sequence_ = 1;
   uint32_t unsynced_count_ = 0;  // Records written since the last sync.
   std::shared_ptr<LogFile> current_;
+  uint64_t headroom_end_ = 0;  // The offset up to which current_ is preallocated.
   std::optional<LogPosition> watermark_;
   std::deque<uint64_t> dead_segments_;  // No longer in segments_, but still on disk.
   Status failed_;
