@@ -83,6 +83,8 @@ void List(const RestContext& context, const CallPtr& call, const std::string& co
     bool is_known = collection.empty();
     json.Begin('{').Key("aliases").Begin('[');
     for (const cluster::CollectionInfo& info : infos) {
+      // Like Qdrant, do not resolve an alias here: no alias points to it.
+      is_known |= std::count(info.aliases.begin(), info.aliases.end(), collection) > 0;
       if (!collection.empty() && info.config.name != collection) continue;
       is_known = true;
       for (const std::string& alias : info.aliases) {

@@ -1,3 +1,6 @@
+#include <string>
+#include <utility>
+
 #include "api/rest/call_options.h"
 #include "api/rest/dialect/cluster_json.h"
 #include "api/rest/rest_api.h"
@@ -5,39 +8,51 @@
 namespace vectron::api::rest {
 namespace {
 
-// Fetches the cluster status and responds with the result of `write`(status, local node id).
-template <typename Write>
-void SendCluster(const RestContext& context, const CallPtr& call, Write write) {
+void GetCluster(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  context.gateway->ClusterStatus(
+      options.deadline,
+      Then<cluster::ClusterStatus>(call, [&context, call](const cluster::ClusterStatus& status) {
+        call->SendOk(
+            WriteClusterInfo(status, context.gateway->node(), context.clock->WallTimeMs()));
+      }));
+}
+
+// The status lists collections by name. Any other name is resolved only then, because that needs a
+// quorum, and this route must work without one.
+void SendReplicas(const RestContext& context, const CallPtr& call, Deadline deadline,
+                  cluster::ClusterStatus status) {
+  const NodeId self = context.gateway->node();
+  StatusOr<std::string> by_name = WriteCollectionClusterInfo(status, self, call->param(0));
+  if (by_name.ok()) return call->SendOk(*std::move(by_name));
+  context.gateway->FindCollection(
+      call->param(0), {.deadline = deadline},
+      Then<cluster::CollectionInfo>(
+          call, [call, self, status = std::move(status)](const cluster::CollectionInfo& info) {
+            VECTRON_ASSIGN_OR_SEND(call, std::string body,
+                                   WriteCollectionClusterInfo(status, self, info.config.name));
+            call->SendOk(std::move(body));
+          }));
+}
+
+void GetCollectionCluster(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
   context.gateway->ClusterStatus(
       options.deadline,
       Then<cluster::ClusterStatus>(
-          call, [&context, call, write = std::move(write)](const cluster::ClusterStatus& status) {
-            StatusOr<std::string> body = write(status, context.gateway->node());
-            if (!body.ok()) return call->SendError(body.status());
-            call->SendOk(*std::move(body));
+          call, [&context, call, deadline = options.deadline](cluster::ClusterStatus status) {
+            SendReplicas(context, call, deadline, std::move(status));
           }));
 }
 
 }  // namespace
 
 void AddClusterRoutes(const RestContext& context, Router* router) {
-  router->Add("GET", "/cluster", RouteBody::kNone, [&context](const CallPtr& call) {
-    SendCluster(context, call,
-                [clock = context.clock](const cluster::ClusterStatus& status,
-                                        NodeId self) -> StatusOr<std::string> {
-                  return WriteClusterInfo(status, self, clock->WallTimeMs());
-                });
-  });
-  router->Add("GET", "/collections/{collection_name}/cluster", RouteBody::kNone,
-              [&context](const CallPtr& call) {
-                SendCluster(
-                    context, call,
-                    [name = call->param(0)](const cluster::ClusterStatus& status, NodeId self) {
-                      return WriteCollectionClusterInfo(status, self, name);
-                    });
-              });
+  const auto add = RouteAdder(context, router);
+  add("GET", "/cluster", RouteBody::kNone, GetCluster);
+  add("GET", "/collections/{collection_name}/cluster", RouteBody::kNone, GetCollectionCluster);
 }
 
 }  // namespace vectron::api::rest

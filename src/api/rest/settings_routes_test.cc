@@ -56,6 +56,7 @@ TEST_F(SettingsRoutesTest, CollectionsHaveAliases) {
   const std::string aliases = R"({"aliases":[{"alias_name":"live","collection_name":"c"}]})";
   EXPECT_EQ(Result("GET", "/aliases"), aliases);
   EXPECT_EQ(Result("GET", "/collections/c/aliases"), aliases);
+  EXPECT_EQ(Result("GET", "/collections/live/aliases"), R"({"aliases":[]})");
   EXPECT_EQ(Error("GET", "/collections/d/aliases"), "404 there is no collection 'd'");
   EXPECT_THAT(change(R"({"create_alias":{"alias_name":"x"}})"),
               HasSubstr("'collection_name' is missing"));
