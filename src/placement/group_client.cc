@@ -156,7 +156,8 @@ void GroupClient::Finish(const std::shared_ptr<ChangeCall>& call, StatusOr<Comma
   const Reason reason = result.ok() ? Reason::kNone : ReasonOf(result.status());
   const bool not_done = reason == Reason::kNotLeader || reason == Reason::kUnavailable ||
                         reason == Reason::kOverloaded || reason == Reason::kDiskFull ||
-                        reason == Reason::kMemoryFull || reason == Reason::kShuttingDown;
+                        reason == Reason::kMemoryFull || reason == Reason::kShuttingDown ||
+                        reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat;
   // The last attempt had no effect, but an earlier one may have been applied.
   if (call->maybe_applied && not_done) {
     result = OutcomeUnknown(std::string(result.status().message()));

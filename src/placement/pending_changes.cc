@@ -27,9 +27,13 @@ std::optional<StatusOr<cluster::CollectionInfo>> CreationOutcome(const std::stri
     return !liveness.HasLeader(shard, now);
   });
   if (leaderless_shard == shards.end()) return found->second;
-  const size_t alive_count =
-      std::count_if(leaderless_shard->replicas.begin(), leaderless_shard->replicas.end(),
-                    [&](const auto& replica) { return liveness.IsAlive(replica.node, now); });
+  const size_t alive_count = std::count_if(
+      leaderless_shard->replicas.begin(), leaderless_shard->replicas.end(),
+      [&](const cluster::ShardReplica& replica) {
+        const cluster::ReplicaReport* report = liveness.ReportOf(leaderless_shard->id, replica);
+        const bool has_failed = report != nullptr && !report->failure.empty();
+        return liveness.IsAlive(replica.node, now) && !has_failed;
+      });
   if (!expired && 2 * alive_count > leaderless_shard->replicas.size()) return std::nullopt;
   return MakeError(
       Reason::kOutcomeUnknown,

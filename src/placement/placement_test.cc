@@ -164,6 +164,19 @@ TEST_F(PlacementTest, AdmitsOnlyReachableNewNodes) {
   EXPECT_TRUE(Register(RequestOf(1, "", "db1:6335")).ok());
 }
 
+TEST_F(PlacementTest, CreateFailsAsSoonAsAShardCannotOpen) {
+  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  auto created = StartCreate(Config("a", 1), seconds(600));
+  const cluster::ShardInfo shard = Map()->collections.at("a").shards[0];
+  cluster::ReplicaReport failed;
+  failed.shard = shard.id;
+  failed.replica = shard.replicas[0].replica;
+  failed.failure = "the disk is full";
+  ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {failed}}).ok());
+  ASSERT_EQ(created.wait_for(seconds(3)), std::future_status::ready);
+  EXPECT_EQ(ReasonOf(created.get().status()), Reason::kOutcomeUnknown);
+}
+
 TEST_F(PlacementTest, DropBecomesVisibleOnlyAfterItsFence) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   EXPECT_EQ(*Drop("a"), false);
@@ -330,6 +343,9 @@ TEST_F(PlacementTest, UnknownOutcomeIsNotReportedAsFailure) {
   host_->FailProposals(kPlacementGroup, {MakeError(Reason::kOutcomeUnknown, "lost"),
                                          NotLeader(kPlacementGroup, NodeId(7))});
   EXPECT_EQ(ReasonOf(Create(Config("a")).status()), Reason::kOutcomeUnknown);
+  host_->FailProposals(kPlacementGroup,
+                       {MakeError(Reason::kOutcomeUnknown, "lost"), Corruption("bad log")});
+  EXPECT_EQ(ReasonOf(Create(Config("c")).status()), Reason::kOutcomeUnknown);
   host_->FailProposals(kPlacementGroup, {NotLeader(kPlacementGroup, NodeId(7))});
   EXPECT_EQ(LeaderHint(Create(Config("b")).status()), NodeId(7));
 }

@@ -15,6 +15,7 @@
 #include "gateway/catalog_snapshot.h"
 #include "gateway/cluster_change.h"
 #include "gateway/decode_budget.h"
+#include "gateway/partial_write.h"
 #include "gateway/query/groups.h"
 #include "gateway/settings_change.h"
 #include "model/payload/index_message.h"
@@ -372,10 +373,16 @@ class GrpcService final : public net::Service {
     };
     const auto find = [this, call, deadline, name](StatusOr<uint64_t> version) {
       if (!version.ok()) return FinishWithError(call, version.status());
-      gateway_.FindCollection(name, {.deadline = deadline},
-                              MakeCallback<cluster::CollectionInfo>(call, [call](const auto& info) {
-                                FillCollection(info, call->response()->mutable_collection());
-                              }));
+      gateway_.FindCollection(
+          name, {.deadline = deadline}, [call](const StatusOr<cluster::CollectionInfo>& info) {
+            if (!info.ok()) {
+              return FinishWithError(
+                  call, gateway::PartialWriteError(
+                            info.status(), "the settings were changed but cannot be read back", 0));
+            }
+            FillCollection(*info, call->response()->mutable_collection());
+            call->Finish(grpc::Status::OK);
+          });
     };
     gateway::ChangeSettings(&gateway_, name, alter, deadline, find);
   }

@@ -77,11 +77,15 @@ void CountIndexed(const RestContext& context, const CallPtr& call, Deadline dead
     return call->SendOk(WriteCollectionInfo(report, details->counts));
   }
   context.gateway->Count(
-      report.info.config.name, FilterByPresence(field->first), {.deadline = deadline},
+      report.info.config.name, FilterByPresence(field->first),
+      {.deadline = deadline, .catalog = report.catalog},
       ThenAlways<uint64_t>(
           call, [&context, call, deadline, details, field](const StatusOr<uint64_t>& count) {
-            // The collection is reported even if some shards are failing.
-            details->counts[field->first] = count.value_or(0);
+            // The collection is reported even if some shards are failing. Every further count would
+            // wait for them again.
+            if (!count.ok())
+              return call->SendOk(WriteCollectionInfo(details->report, details->counts));
+            details->counts[field->first] = *count;
             CountIndexed(context, call, deadline, details, std::next(field));
           }));
 }
