@@ -77,6 +77,28 @@ def test_concurrent_changes_of_one_collection_all_take_effect(cluster):
         list(pool.map(change, range(9)))
     info = ok(cluster.nodes[1], "GET", "/collections/c")
     assert len(info["config"]["metadata"]) == len(info["payload_schema"]) == 9
+    assert ok(cluster.nodes[1], "GET", "/collections/live/cluster")["shard_count"] > 0
+
+
+def test_placement_dies_during_a_change_of_settings(make_cluster):
+    cluster = make_cluster(3, node_args=[PLACEMENT, WORKER, WORKER])
+    first, *workers = cluster.nodes
+    ok(first, "PUT", "/collections/c", {**VECTORS, "shard_number": 1, "replication_factor": 2})
+    version = first.admin("status")["map_version"]
+    workers[1].pause()  # The shard cannot commit the fence, so the change stays pending.
+    with concurrent.futures.ThreadPoolExecutor(1) as pool:
+        pool.submit(
+            first.http, "PATCH", "/collections/c", {"strict_mode_config": {"enabled": True}}
+        )
+        wait_for(lambda: first.admin("status")["map_version"] > version)
+        first.kill9()
+    workers[1].resume()
+
+    gateway = cluster.add(args=["--roles", "gateway"])
+    for point, node in enumerate([*workers, gateway]):
+        wait_for(lambda node=node, point=point: upsert(node, "c", point) == 200)
+        hits = ok(node, "POST", "/collections/c/points/query", {"query": [1]})["points"]
+        assert len(hits) == point + 1
 
 
 def test_partitions_from_placement(make_fault_cluster):
@@ -87,7 +109,7 @@ def test_partitions_from_placement(make_fault_cluster):
     point_alias_at(first, "blue")
     ok(gateway, "GET", "/aliases")
 
-    # A gateway that misses a switch stops serving the alias, and only the alias.
+    # A gateway that misses a switch never uses the old target, and still serves it by name.
     wait_for(lambda: upsert(gateway, "live", 1) == 200)
     gateway.pause()  # or it would reach placement through a worker
     cluster.cut_link(first, gateway)
@@ -96,13 +118,19 @@ def test_partitions_from_placement(make_fault_cluster):
     cluster.isolate(first)
     gateway.resume()
     wait_for(lambda: upsert(gateway, "blue", 1) == 200)
-    assert upsert(gateway, "live", 2) >= 500
+    if upsert(gateway, "live", 2) < 500:  # a worker had the new map
+        ok(worker, "GET", "/collections/green/points/2")
     assert ok(worker, "POST", "/collections/blue/points/count", {})["count"] == 1
 
     # A shard that is cut off keeps serving, so it cannot be dropped without force.
     status, response = first.http("DELETE", "/collections/blue?timeout=3")
     assert status == 503 and "force=true" in response["status"]["error"], response
     wait_for(lambda: upsert(worker, "blue", 3) == 200)
+    move = {"actions": [{"create_alias": {"alias_name": "live", "collection_name": "blue"}}]}
+    status, response = first.http("POST", "/collections/aliases?timeout=1", move)
+    assert status == 503 and "force=true" in response["status"]["error"], response
+    ok(first, "POST", "/collections/aliases?force=true&timeout=2", move)
+    assert ok(first, "GET", "/collections/blue/aliases")["aliases"]
     assert ok(first, "DELETE", "/collections/green?force=true") is True
     assert ok(first, "DELETE", "/collections/green?force=true") is False
     cluster.heal()

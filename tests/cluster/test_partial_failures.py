@@ -150,6 +150,19 @@ def test_one_full_disk_is_tolerated_and_two_reject_only_growth(faulty):
     faulty.check_replicas()
 
 
+def test_a_drop_frees_space_while_two_disks_stay_completely_full(faulty):
+    healthy, *full = faulty.nodes
+    for node in full:
+        # Without these, the node cannot free anything, as if another program took it at once.
+        for ballast in (node.data_dir / "raft").glob("ballast-*"):
+            ballast.write_bytes(b"")
+        faulty.fill_disk(node, free_bytes=0)
+    # More log entries than fit into the last page of the log file.
+    request(healthy, "PATCH", COLLECTION, {"metadata": {"padding": "x" * 20_000}})
+    assert request(healthy, "DELETE", COLLECTION)
+    wait_until(lambda: not any(list(node.data_dir.glob("shards/shard-*")) for node in full))
+
+
 def test_a_member_restarts_beside_a_foreign_node(faulty):
     replaced, *members = faulty.nodes
     faulty.replace_with_foreign_node(replaced)
