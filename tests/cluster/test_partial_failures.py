@@ -156,7 +156,9 @@ def test_a_drop_frees_space_while_two_disks_stay_completely_full(faulty):
         # Without these, the node cannot free anything, as if another program took it at once.
         for ballast in (node.data_dir / "raft").glob("ballast-*"):
             ballast.write_bytes(b"")
-        faulty.fill_disk(node, free_bytes=0)
+        faulty.fill_disk(node, free_bytes=1 << 20)
+        with pytest.raises(OSError, match="No space left"):
+            (node.data_dir / "filler").write_bytes(bytes(16 << 20))
     # More log entries than fit into the last page of the log file.
     request(healthy, "PATCH", COLLECTION, {"metadata": {"padding": "x" * 20_000}})
     assert request(healthy, "DELETE", COLLECTION)
