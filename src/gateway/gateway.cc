@@ -396,7 +396,13 @@ void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, Request
 }
 
 void GatewayImpl::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
-  auto reply = Metered(Operation::kClusterStatus, std::move(done));
+  Callback<cluster::ClusterStatus> name_cluster =
+      [this, done = std::move(done)](StatusOr<cluster::ClusterStatus> status) mutable {
+        const std::string& id = core_.options().cluster_id;
+        if (status.ok() && !id.empty()) status->cluster_id = id;
+        done(std::move(status));
+      };
+  auto reply = Metered(Operation::kClusterStatus, std::move(name_cluster));
   const auto& local_status = core_.options().local_status;
   deadline = ReadDeadline(deadline);
   if (local_status) {

@@ -238,6 +238,9 @@ struct GatewayOptions {
   uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.
+  // If set, the status reports this id instead of the catalog's, which a copy of a cluster shares
+  // with the original.
+  std::string cluster_id = {};
   // Default timeouts for requests without a deadline.
   std::chrono::milliseconds write_timeout{30'000};
   std::chrono::milliseconds read_timeout{10'000};

@@ -18,6 +18,7 @@ vectron_library(vectron_server
     data_dir.cc
     file_budget.cc
     housekeeper.cc
+    membership/address_change.cc
     membership/address_file.cc
     membership/bootstrap.cc
     membership/cached_map.cc
@@ -42,6 +43,7 @@ vectron_test(server_test
     config_test.cc
     data_dir_test.cc
     file_budget_test.cc
+    membership/address_change_test.cc
     membership/address_file_test.cc
     membership/bootstrap_test.cc
     membership/generation_file_test.cc

@@ -1,5 +1,6 @@
 #include "server/config.h"
 
+#include <absl/strings/ascii.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 #include <yaml-cpp/yaml.h>
@@ -222,6 +223,24 @@ Status ParseCorsOrigin(std::string_view value, ServeConfig* config) {
   return OkStatus();
 }
 
+Status ParseMovedFrom(std::string_view value, ServeConfig* config) {
+  VECTRON_ASSIGN_OR_RETURN(const ListenAddress address, ParseListenAddress(value));
+  config->moved_from = address.ToString();
+  return OkStatus();
+}
+
+Status ParseCopyName(std::string_view value, ServeConfig* config) {
+  constexpr size_t kNameBytesMax = 64;
+  const auto is_allowed = [](unsigned char c) { return absl::ascii_isalnum(c) || c == '-'; };
+  if (value.empty() || value.size() > kNameBytesMax ||
+      !std::all_of(value.begin(), value.end(), is_allowed)) {
+    return InvalidArgument(
+        fmt::format("'{}' must have 1 to {} letters, digits or hyphens", value, kNameBytesMax));
+  }
+  config->copy_name = value;
+  return OkStatus();
+}
+
 std::vector<Setting> ProcessSettings() {
   return {
       {.name = "data-dir",
@@ -268,6 +287,18 @@ std::vector<Setting> ProcessSettings() {
            "if this node was drained and removed from the cluster, erase its data directory and "
            "join as a new node; requires --peers or --join",
            &ServeConfig::rejoin),
+      {.name = "moved-from",
+       .value_name = "HOST:PORT",
+       .help = "previous advertised address of this node; confirms that it has moved to a new "
+               "address, and that its data directory is not a copy",
+       .parse = ParseMovedFrom,
+       .show = [](const ServeConfig& config) { return config.moved_from; }},
+      {.name = "copy-name",
+       .value_name = "NAME",
+       .help = "makes a copied data directory part of a separate cluster with a new cluster id; "
+               "use the same name on every node of the copy, and a new name for every copy",
+       .parse = ParseCopyName,
+       .show = [](const ServeConfig& config) { return config.copy_name; }},
       {.name = "cors-origin",
        .value_name = "ORIGIN",
        .help = "origin allowed to call the REST API from a browser (CORS), e.g. "
@@ -519,15 +550,10 @@ EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
 
 namespace {
 
-// The address at which other nodes reach this node's internal interface.
-const ListenAddress& InternalAddressOf(const ServeConfig& config) {
-  return config.advertise.port != 0 ? config.advertise : config.internal_listen;
-}
-
 // Rejects a wildcard as the advertised address, because other nodes cannot connect to it.
 Status CheckAdvertised(const ServeConfig& config) {
   if (!config.internal_listen_required) return OkStatus();
-  const ListenAddress& address = InternalAddressOf(config);
+  const ListenAddress& address = config.advertised();
   if (!address.is_wildcard()) return OkStatus();
   return InvalidArgument(
       fmt::format("other nodes cannot connect to the wildcard address {}: set --advertise to a "
@@ -547,7 +573,7 @@ Status CheckCombinedSettings(ServeConfig* config) {
         "--peers and --join are mutually exclusive: use --peers to bootstrap a cluster, or --join "
         "to join a running one");
   }
-  const std::string self = InternalAddressOf(*config).ToString();
+  const std::string self = config->advertised().ToString();
   // Pods share one command line, so a node that is not an initial member treats --peers as --join.
   if (!peers.empty() && !std::binary_search(peers.begin(), peers.end(), self)) {
     const bool is_stateful = config->roles.placement || config->roles.worker;

@@ -43,6 +43,9 @@ struct ServeConfig {
   std::vector<std::string> join;       // nodes of a running cluster
   std::vector<std::string> discovery;  // load balancers in front of the internal ports
   bool rejoin = false;                 // a drained and removed node restarts as a new node
+  // What a data directory at a new address is. See membership/address_change.h.
+  std::string moved_from;
+  std::string copy_name;
   cluster::Roles roles;
   bool insecure = false;  // allow listening on non-loopback addresses
   // Normalized origins that may call the REST API from a browser, or a single "*" for all.
@@ -58,6 +61,11 @@ struct ServeConfig {
   uint64_t disk_reserve_bytes = 512ull << 20;
   uint64_t memory_limit_bytes = 0;  // 0: the cgroup limit or the physical memory
   Limits limits;
+
+  // The address at which other nodes reach this node's internal interface.
+  const ListenAddress& advertised() const {
+    return advertise.port != 0 ? advertise : internal_listen;
+  }
 };
 
 // Whether `host` is reachable only from this machine.

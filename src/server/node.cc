@@ -20,6 +20,7 @@
 #include "gateway/starting_gateway.h"
 #include "net/grpc/grpc_server.h"
 #include "net/grpc/service.h"
+#include "server/membership/address_change.h"
 #include "server/membership/cached_map.h"
 #include "server/membership/cluster_joiner.h"
 #include "server/membership/generation_file.h"
@@ -151,6 +152,7 @@ StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const Da
   std::unique_ptr<Node> node(new Node(config, dir));
   if (!node->is_stateless_) {
     VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadIdentity(dir->path()));
+    VECTRON_RETURN_IF_ERROR(ResolveAddressChange(config, &node->identity_));
   }
   VECTRON_RETURN_IF_ERROR(node->ListenAll());
   VECTRON_ASSIGN_OR_RETURN(node->network_, PeerNetwork::Start(config, node->identity_));
@@ -183,10 +185,9 @@ Status Node::PollJoin() {
     cluster::PeerServer* server = network_->server();
     joiner_ = std::make_unique<ClusterJoiner>(
         ClusterJoiner::Options{is_stateless_ ? "" : dir_->path(), config_.peers, config_.join,
-                               Self()},
+                               Self(), config_.copy_name},
         ClusterJoiner::Environment{&SystemClock(), network_->channels(), network_->placement(),
-                                   server == nullptr ? nullptr : &server->hello(),
-                                   std::bind_front(&PeerNetwork::Retire, network_.get())});
+                                   server == nullptr ? nullptr : &server->hello()});
   }
   Status status = joiner_->Poll(&identity_);
   if (!status.ok()) frontend_->SetProgress(std::string(status.message()));
@@ -230,7 +231,7 @@ Status Node::Open() {
   const cluster::NodeInfo self = Self();
   options.node = self.node;
   options.store = self.store;
-  options.cluster_id = identity_.cluster_id;
+  options.cluster_id = OriginOf(identity_.cluster_id);
   options.addresses = self.addresses;
   options.roles = self.roles;
   options.labels = self.labels;
@@ -258,7 +259,7 @@ Status Node::Open() {
 void Node::MaybeResumeFromCachedMap() {
   const bool has_reached_placement = local_status_->Map() != nullptr || worker_->Membership().ok();
   if (has_reached_placement || cached_map_ == nullptr ||
-      cached_map_->cluster_id != identity_.cluster_id ||
+      cached_map_->cluster_id != OriginOf(identity_.cluster_id) ||
       SystemClock().Now() < opened_ + kCachedMapFallbackDelay) {
     return;
   }
@@ -311,8 +312,7 @@ Status Node::PollStartup() {
     const std::string placement_problem = local_status_->PlacementError();
     if (!placement_problem.empty()) status = MakeError(Reason::kUnavailable, placement_problem);
     // All peers may have changed their addresses since the last run.
-    for (const Peer& peer : joiner_->FindPeers(identity_, network_->directory()))
-      network_->Relocate(peer);
+    for (const Peer& peer : joiner_->FindPeers(identity_)) network_->Relocate(peer);
   }
   if (!status.ok()) frontend_->SetProgress(std::string(status.message()));
   return status;
@@ -345,6 +345,7 @@ void Node::Serve() {
       .seed = RandomSeed(),
       .limits = config_.limits,
       .request_memory = request_memory_,
+      .cluster_id = identity_.cluster_id,
   });
   frontend_->Open(gateway_.get());
   const auto placement_status = [this] {

@@ -60,8 +60,9 @@ bool IsStatelessGateway(const ServeConfig& config);
 class Node {
  public:
   // Opens the listening ports. `dir` must outlive the node; it may be null for a stateless gateway.
-  // Returns UNAVAILABLE, naming the address, if a port is in use, and CORRUPTION or
-  // INCOMPATIBLE_FORMAT if the directory's identity cannot be loaded.
+  // Returns UNAVAILABLE, naming the address, if a port is in use, CORRUPTION or
+  // INCOMPATIBLE_FORMAT if the directory's identity cannot be loaded, and INVALID_ARGUMENT if it
+  // belongs to a node at another address (membership/address_change.h).
   static StatusOr<std::unique_ptr<Node>> Listen(const ServeConfig& config, const DataDir* dir);
 
   // Unless Stop was called, this is equivalent to a crash: nothing is flushed.

@@ -1,6 +1,7 @@
 """Cluster bootstrap and joining, and the rejection of nodes from other clusters."""
 
 import re
+import time
 
 import pytest
 import workload
@@ -91,6 +92,20 @@ def test_node_of_another_cluster_cannot_join(make_cluster, tmp_path):
     foreign.spawn()
     assert foreign.wait_exit() != 0
     assert "cluster" in foreign.log_tail()
+
+
+def test_new_node_does_not_guess_between_two_clusters(make_cluster, make_server):
+    one, other = (make_cluster(1, name=name).nodes[0] for name in ("one", "other"))
+    seeds = f"{other.internal_address},{one.internal_address}"
+    new = make_server("--internal-listen", "127.0.0.1:0", "--join", seeds)
+    new.spawn()
+    deadline = time.monotonic() + 30
+    while "found more than one cluster" not in new.log():
+        assert time.monotonic() < deadline, new.log()
+        time.sleep(0.05)
+    other.kill9()
+    new.wait_ready()
+    assert new.admin("status")["cluster_id"] == one.admin("status")["cluster_id"]
 
 
 @pytest.mark.parametrize(

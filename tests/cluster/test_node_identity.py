@@ -6,6 +6,7 @@ import signal
 import time
 
 import pytest
+import workload
 from test_bootstrap import get, put
 
 from vectron_tools import local_cluster
@@ -34,6 +35,8 @@ def test_all_nodes_change_addresses_at_once(cluster, make_collection):
 
 def swap_internal_addresses(one, other):
     """Swaps the internal addresses of two stopped nodes."""
+    for node in (one, other):
+        node.args += ["--moved-from", node.internal_address]
     one.fixed_ports["internal"], other.fixed_ports["internal"] = (
         other.fixed_ports["internal"],
         one.fixed_ports["internal"],
@@ -74,6 +77,7 @@ def test_copied_data_directory_is_rejected_while_the_original_runs(cluster, run,
         for interface in ("http", "grpc", "internal")
         for part in (f"--{interface}-listen", "127.0.0.1:0")
     ]
+    listen += ["--moved-from", original.internal_address]
     for flags in ([], ["--join", cluster.nodes[0].internal_address]):
         rejected = run("serve", "--data-dir", tmp_path / "copy", *listen, *flags)
         assert rejected.returncode == 2, rejected.stderr
@@ -82,6 +86,50 @@ def test_copied_data_directory_is_rejected_while_the_original_runs(cluster, run,
             in rejected.stderr
         )
     assert original.http("GET", "/readyz")[0] == 200
+
+
+def test_copy_starts_only_as_a_separate_cluster(cluster, make_collection, make_server, tmp_path):
+    make_collection(cluster.nodes[0])
+    put(cluster.nodes[0], 1, "backup")
+    cluster.wait_healthy()
+    original_id = cluster.nodes[0].admin("status")["cluster_id"]
+    cluster.down()
+    addresses = [f"127.0.0.1:{port}" for port in local_cluster.free_ports(2)]
+    copies = []
+    for node, address in zip(cluster.nodes, addresses):
+        shutil.copytree(node.data_dir, tmp_path / f"copy-{node.name}")
+        copies.append(make_server("--internal-listen", address, name=f"copy-{node.name}"))
+    # The original of the first copy stays down, so no probe could reveal it.
+    down, *running = cluster.nodes
+    for node in running:
+        node.spawn()
+    for node in running:
+        node.wait_ready()
+
+    for seeds in ([], ["--join", running[1].internal_address]):
+        copies[0].args += seeds
+        copies[0].spawn()
+        assert copies[0].wait_exit() == 2
+        assert f"--moved-from {down.internal_address}" in copies[0].log().splitlines()[-1]
+
+    copies[1].args += ["--join", addresses[0]]
+    for copy in copies:
+        copy.args += ["--copy-name", "test"]
+        copy.spawn()
+    for copy in copies:
+        copy.wait_ready()
+    assert copies[0].admin("status")["cluster_id"] == f"{original_id}/test"
+    put(copies[0], 1, "copy")
+    # A new node joins the copy, although the copy's catalog still has an address of the original.
+    joined = make_server(
+        "--roles", "worker,gateway", "--internal-listen", "127.0.0.1:0", "--join", addresses[0]
+    ).start()
+    assert get(joined, 1) == "copy"
+    copies[1].kill9()
+    assert copies[0].http("DELETE", f"/collections/{workload.COLLECTION}?timeout=2")[0] != 200
+    assert [get(node, 1) for node in running] == ["backup"] * 2
+    known = [node["internal_address"] for node in running[0].admin("status")["workers"]]
+    assert sorted(known) == sorted(node.internal_address for node in cluster.nodes)
 
 
 def test_outdated_copy_of_a_data_directory_is_rejected(cluster, make_collection, tmp_path):

@@ -174,7 +174,7 @@ def test_a_member_restarts_beside_a_foreign_node(faulty):
     assert_serving(faulty.nodes)
 
 
-def test_a_restored_copy_never_contacts_the_original(cluster, make_collection, tmp_path):
+def test_a_restored_copy_never_affects_the_original(cluster, make_collection, tmp_path):
     make_collection(cluster.nodes[0])
     put(cluster.nodes[0], 1, "backup")
     cluster.wait_healthy()

@@ -212,6 +212,7 @@ def test_unrelated_directory_is_left_untouched(make_server, tmp_path):
         (["--k-max", "many"], "--k-max"),
         (["--peers", "127.0.0.1:1"], "--peers"),
         (["--join", "nowhere"], "--join"),
+        (["--copy-name", "a/b"], "--copy-name"),
         (["--roles", "king"], "--roles"),
         (["--http-listen", "0.0.0.0:6333"], "--insecure"),
         (["--log-level", "loud"], "--log-level"),

@@ -15,34 +15,26 @@ namespace wire {
 template <>
 struct Schema<ProcessHello> {
   using H = ProcessHello;
-  static constexpr auto kFields = FieldsOf<H>(
-      &H::store, &H::version, &H::node, &H::cluster_id, &H::initial_members,
-      &H::initial_member_stores, &H::placement_addresses, &H::roles, &H::initial_member_roles,
-      &H::instance, &H::protocol, &H::address, &H::retired_addresses);
+  static constexpr auto kFields =
+      FieldsOf<H>(&H::store, &H::version, &H::node, &H::cluster_id, &H::initial_members,
+                  &H::initial_member_stores, &H::placement_addresses, &H::roles,
+                  &H::initial_member_roles, &H::instance, &H::protocol, &H::address);
 };
 
 }  // namespace wire
 
 VECTRON_DEFINE_CODEC(ProcessHello);
 
-HelloService::HelloService(ProcessHello hello, const IdentityService* identity,
-                           const PeerDirectory* directory)
+HelloService::HelloService(ProcessHello hello, const IdentityService* identity)
     : ValueService("vectron.internal.Hello"), hello_(std::move(hello)) {
   AddCall<EmptyRequest, ProcessHello>(
-      "Hello",
-      [this, identity, directory](ValueCall<EmptyRequest, ProcessHello>* call, EmptyRequest) {
+      "Hello", [this, identity](ValueCall<EmptyRequest, ProcessHello>* call, EmptyRequest) {
         ProcessHello now;
         {
           MutexLock lock(mutex_);
           now = hello_;
         }
         if (identity != nullptr) now.address = identity->Self().address;
-        if (directory != nullptr) {
-          for (const auto& [node, address] : directory->Retired()) {
-            now.retired_addresses.emplace_back(node, address);
-            std::erase(now.placement_addresses, address);
-          }
-        }
         call->Finish(std::move(now));
       });
 }

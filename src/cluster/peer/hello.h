@@ -9,7 +9,6 @@
 #include "base/ids.h"
 #include "base/mutex.h"
 #include "cluster/peer/peer_channels.h"
-#include "cluster/peer/peer_directory.h"
 #include "cluster/peer/value_call.h"
 #include "cluster/placement_api.h"
 
@@ -37,8 +36,6 @@ struct ProcessHello {
   uint32_t protocol = 1;
   // Advertised HOST:PORT; filled in by the service.
   std::string address;
-  // PeerDirectory::Retired, which nodes that join must adopt; filled in by the service.
-  std::vector<std::pair<NodeId, std::string>> retired_addresses;
 
   bool operator==(const ProcessHello&) const = default;
 };
@@ -46,9 +43,8 @@ struct ProcessHello {
 // Serves this node's ProcessHello. Thread-safe.
 class HelloService final : public ValueService {
  public:
-  // `identity` and `directory` are optional and must outlive the service.
-  explicit HelloService(ProcessHello hello, const IdentityService* identity = nullptr,
-                        const PeerDirectory* directory = nullptr);
+  // `identity` is optional and must outlive the service.
+  explicit HelloService(ProcessHello hello, const IdentityService* identity = nullptr);
 
   // Replaces the description that is served.
   void Set(ProcessHello hello);

@@ -26,7 +26,9 @@ MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
   AddCall<uint64_t, ClusterMapPtr>("GetNewer", [this](ValueCall<uint64_t, ClusterMapPtr>* call,
                                                       uint64_t known_version) {
     const ClusterMapPtr map = placement_.Map();
-    if (map == nullptr || map->version <= known_version || map->cluster_id != call->cluster_id()) {
+    // The id in the map would not distinguish a copy of the cluster from the original.
+    const bool is_foreign = call->cluster_id() != channels_.identity().Self().cluster_id;
+    if (map == nullptr || map->version <= known_version || is_foreign) {
       return call->Finish(MakeError(Reason::kUnavailable, "this node has no newer map"));
     }
     call->Finish(map);

@@ -71,7 +71,10 @@ void PeerChannels::Stop() {
 }
 
 void PeerChannels::SetCluster(std::string cluster_id) {
-  VECTRON_CHECK(!has_cluster_);
+  if (has_cluster_) {
+    VECTRON_CHECK(cluster_id == cluster_id_);
+    return;
+  }
   cluster_id_ = std::move(cluster_id);
   PeerIdentity self = identity().Self();
   self.cluster_id = cluster_id_;

@@ -8,9 +8,6 @@ void PeerDirectory::Update(const std::vector<NodeInfo>& nodes) {
   std::map<NodeId, NodeInfo> update;
   for (const NodeInfo& node : nodes) update.emplace(node.node, node);
   MutexLock lock(mutex_);
-  for (const NodeInfo& node : nodes) {
-    if (!IsRetired(node.node, node.addresses.internal)) retired_.erase(node.node);
-  }
   std::erase_if(moves_, [&](const auto& move) {
     const auto node = update.find(move.first);
     if (node == update.end()) return true;
@@ -39,51 +36,25 @@ bool PeerDirectory::Relocate(NodeId node, StoreId store, const std::string& inte
   const auto known = nodes_.find(node);
   if (known == nodes_.end() || known->second.store != store) return false;
   std::string& address = known->second.addresses.internal;
-  if (IsRetired(node, internal_address)) {
-    retired_.clear();
-  } else if (address == internal_address) {
-    return false;
-  }
+  if (address == internal_address) return false;
   moves_.try_emplace(node, Move{address, {}}).first->second.to = internal_address;
   address = internal_address;
   version_.fetch_add(1, std::memory_order_release);
   return true;
 }
 
-void PeerDirectory::Retire(NodeAddressMap addresses) {
-  MutexLock lock(mutex_);
-  addresses.merge(retired_);
-  retired_ = std::move(addresses);
-  version_.fetch_add(1, std::memory_order_release);
-}
-
-PeerDirectory::NodeAddressMap PeerDirectory::Retired() const {
-  MutexLock lock(mutex_);
-  return retired_;
-}
-
-bool PeerDirectory::IsRetired(NodeId node, const std::string& address) const {
-  const auto found = retired_.find(node);
-  return found != retired_.end() && found->second == address;
-}
-
-NodeInfo PeerDirectory::Visible(NodeInfo node) const {
-  if (IsRetired(node.node, node.addresses.internal)) node.addresses.internal.clear();
-  return node;
-}
-
 std::optional<NodeInfo> PeerDirectory::Find(NodeId node) const {
   MutexLock lock(mutex_);
   const auto found = nodes_.find(node);
   if (found == nodes_.end()) return std::nullopt;
-  return Visible(found->second);
+  return found->second;
 }
 
 std::vector<NodeInfo> PeerDirectory::All() const {
   MutexLock lock(mutex_);
   std::vector<NodeInfo> all;
   all.reserve(nodes_.size());
-  for (const auto& [id, node] : nodes_) all.push_back(Visible(node));
+  for (const auto& [id, node] : nodes_) all.push_back(node);
   return all;
 }
 

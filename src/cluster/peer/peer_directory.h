@@ -17,8 +17,6 @@ namespace vectron::cluster {
 // of the map's node list, or the nodes known before the first map arrives. Thread-safe.
 class PeerDirectory {
  public:
-  using NodeAddressMap = std::map<NodeId, std::string>;
-
   // Replaces all entries.
   void Update(const std::vector<NodeInfo>& nodes);
   // Adds or replaces the entry of one node.
@@ -27,13 +25,6 @@ class PeerDirectory {
   // until the map's address changes. Returns false if the address is unchanged, or if the node is
   // unknown or has a different store id.
   bool Relocate(NodeId node, StoreId store, const std::string& internal_address);
-
-  // Hides these addresses even if the map contains them. This cluster may have been restored from a
-  // copy, with the original still running there. An entry is dropped when the map has a different
-  // address for the node. All entries are dropped when Relocate confirms one, which shows that the
-  // cluster has not moved.
-  void Retire(NodeAddressMap addresses);
-  NodeAddressMap Retired() const;
 
   // Includes removed nodes.
   std::optional<NodeInfo> Find(NodeId node) const;
@@ -48,12 +39,7 @@ class PeerDirectory {
     std::string to;
   };
 
-  bool IsRetired(NodeId node, const std::string& address) const
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  NodeInfo Visible(NodeInfo node) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-
   mutable Mutex mutex_;
-  NodeAddressMap retired_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeId, NodeInfo> nodes_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeId, Move> moves_ ABSL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> version_{1};

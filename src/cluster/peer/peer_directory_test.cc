@@ -42,23 +42,6 @@ TEST_F(PeerDirectoryTest, RelocationLastsUntilMapAddressChanges) {
   EXPECT_EQ(Address(), "old") << "it moved back";
 }
 
-TEST_F(PeerDirectoryTest, RetiredAddressStaysHiddenUntilNodeConfirmsIt) {
-  directory_.Retire({{kNode, "old"}});
-  directory_.Update({At("old")});
-  EXPECT_EQ(Address(), "");
-  EXPECT_TRUE(directory_.Relocate(kNode, kStore, "old"));
-  EXPECT_EQ(Address(), "old");
-}
-
-TEST_F(PeerDirectoryTest, RetiredAddressIsDroppedWhenMapReplacesIt) {
-  directory_.Retire({{kNode, "old"}});
-  directory_.Relocate(kNode, kStore, "new");
-  EXPECT_EQ(Address(), "new");
-  EXPECT_FALSE(directory_.Retired().empty());
-  directory_.Update({At("new")});
-  EXPECT_TRUE(directory_.Retired().empty());
-}
-
 TEST_F(PeerDirectoryTest, RelocateIgnoresUnknownNodeOrStore) {
   EXPECT_FALSE(directory_.Relocate(kNode, StoreId(8), "found"));
   EXPECT_FALSE(directory_.Relocate(NodeId(3), kStore, "found"));

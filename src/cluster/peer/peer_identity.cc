@@ -73,10 +73,12 @@ class IdentityService::Handshake final : public net::ClientHandshake {
 
  private:
   bool IsExpected(const PeerIdentity& peer) const {
-    if (expected_.store != StoreId() && peer.store != expected_.store) return false;
+    // A copy of a cluster has the same store ids as the original.
+    const bool is_foreign = AreInDifferentClusters(peer, service_->Self());
+    if (expected_.store != StoreId() && (peer.store != expected_.store || is_foreign)) return false;
     if (expected_.advertises_address && peer.address != address_) return false;
     if (!expected_.is_member) return true;
-    return !peer.cluster_id.empty() && !AreInDifferentClusters(peer, service_->Self());
+    return !peer.cluster_id.empty() && !is_foreign;
   }
 
   const std::shared_ptr<IdentityService> service_;

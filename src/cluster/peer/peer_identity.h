@@ -19,7 +19,7 @@ struct PeerIdentity {
 
 // Constraints on the node that a connection must reach. The default accepts any node.
 struct ExpectedPeer {
-  StoreId store = {};  // 0 accepts any store.
+  StoreId store = {};  // A store of this node's cluster, or 0 to accept any.
   // The dialed HOST:PORT must be the node's advertised address, not an alias.
   bool advertises_address = false;
   // The peer must belong to this node's cluster, or to any cluster if this node has none yet.

@@ -28,7 +28,6 @@ struct PeerServerOptions {
   IdentityService* identity = nullptr;
   RelayService* relay = nullptr;
   MapExchange* maps = nullptr;
-  const PeerDirectory* directory = nullptr;  // Passed to HelloService.
 };
 
 // The gRPC server on a node's internal address, which serves the other nodes of the cluster. Hello
@@ -53,7 +52,7 @@ class PeerServer {
 
  private:
   PeerServer(ProcessHello hello, const PeerServerOptions& options)
-      : hello_(std::move(hello), options.identity, options.directory) {}
+      : hello_(std::move(hello), options.identity) {}
 
   HelloService hello_;
   WorkerService worker_{&hello_};

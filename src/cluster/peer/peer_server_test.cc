@@ -31,6 +31,24 @@ TEST(PeerServerTest, ServesHelloBeforeRolesAreAttached) {
   EXPECT_EQ(ReasonOf(fetch_hello("nowhere").status()), Reason::kInvalidArgument);
 }
 
+TEST(PeerServerTest, NodeWithTheExpectedStoreInAnotherClusterGetsNoCall) {
+  const auto identity = std::make_shared<IdentityService>();
+  identity->SetSelf({"original", StoreId(7), ""});
+  const auto server = PeerServer::Start({.listen = "127.0.0.1:0", .identity = identity.get()}, {});
+  ASSERT_TRUE(server.ok()) << server.status();
+  const auto call_from = [&](const std::string& cluster_id) {
+    const auto channels = PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
+    (*channels)->SetCluster(cluster_id);
+    const auto hello = SyncCall<ProcessHello>([&](auto done) {
+      FetchHello(channels->get(), (*server)->address(), SystemClock().Now() + seconds(20),
+                 std::move(done), {.store = StoreId(7)});
+    });
+    return ReasonOf(hello.status());
+  };
+  EXPECT_EQ(call_from("original"), Reason::kNone);
+  EXPECT_EQ(call_from("original/copy"), Reason::kUnavailable);
+}
+
 TEST(PeerServerTest, ListenErrorNamesAddress) {
   const auto first = PeerServer::Start({.listen = "127.0.0.1:0"}, {});
   ASSERT_TRUE(first.ok());

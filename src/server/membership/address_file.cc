@@ -3,12 +3,13 @@
 #include <fmt/format.h>
 #include <sys/stat.h>
 
-#include <algorithm>
 #include <fstream>
 #include <iomanip>
 #include <sstream>
+#include <utility>
 
 #include "base/atomic_file.h"
+#include "base/logging.h"
 
 namespace vectron::server {
 namespace {
@@ -32,62 +33,42 @@ std::string NamingScope(const std::string& dir) {
   return scope;
 }
 
-}  // namespace
-
-StatusOr<SavedAddresses> LoadAddresses(const std::string& dir) {
+StatusOr<net::Resolver::HostIps> ReadAddresses(const std::string& dir) {
   const std::string path = AddressesPath(dir);
-  SavedAddresses saved;
+  net::Resolver::HostIps ips;
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
-  if (!file.has_value()) return saved;
+  if (!file.has_value()) return ips;
   VECTRON_ASSIGN_OR_RETURN(const auto text,
                            UnwrapChecked(kAddressesMagic, kAddressesFormat, *file, path));
   std::istringstream in{std::string(text)};
   std::string scope;
   std::getline(in, scope);
+  if (scope != NamingScope(dir)) return ips;
   for (std::string kind; in >> kind;) {
-    if (kind == "ip") {
-      auto& [host, ip] = saved.ips.emplace_back();
-      in >> std::quoted(host) >> std::quoted(ip);
-    } else if (uint64_t node = 0; kind == "retired" && in >> node) {
-      in >> std::quoted(saved.retired[NodeId(node)]);
-    } else {
-      in.setstate(std::ios::failbit);
-    }
-    if (!in) return Corruption(fmt::format("{}: '{}' is malformed", path, kind));
+    auto& [host, ip] = ips.emplace_back();
+    in >> std::quoted(host) >> std::quoted(ip);
+    if (!in || kind != "ip") return Corruption(fmt::format("{}: '{}' is malformed", path, kind));
   }
-  if (scope != NamingScope(dir)) saved.ips.clear();
-  return saved;
+  return ips;
 }
 
-Status SaveAddresses(const std::string& dir, const SavedAddresses& addresses) {
+}  // namespace
+
+net::Resolver::HostIps LoadAddresses(const std::string& dir) {
+  StatusOr<net::Resolver::HostIps> ips = ReadAddresses(dir);
+  if (ips.ok()) return *std::move(ips);
+  VECTRON_LOG_WARN("ignoring the saved IP addresses of the peers: {}", ips.status().ToString());
+  return {};
+}
+
+Status SaveAddresses(const std::string& dir, const net::Resolver::HostIps& ips) {
   std::ostringstream out;
   out << NamingScope(dir) << '\n';
-  for (const auto& [host, ip] : addresses.ips) {
+  for (const auto& [host, ip] : ips) {
     out << "ip " << std::quoted(host) << ' ' << std::quoted(ip) << '\n';
-  }
-  for (const auto& [node, address] : addresses.retired) {
-    out << "retired " << node.value() << ' ' << std::quoted(address) << '\n';
   }
   return WriteFileAtomically(AddressesPath(dir),
                              WrapWithChecksum(kAddressesMagic, kAddressesFormat, out.str()));
-}
-
-cluster::PeerDirectory::NodeAddressMap AddressesToRetire(const Identity& identity,
-                                                         const std::string& own_address,
-                                                         const std::vector<std::string>& seeds) {
-  if (seeds.empty()) return {};
-  cluster::PeerDirectory::NodeAddressMap retired;
-  bool has_moved = false;
-  for (const Peer& peer : identity.known_nodes()) {
-    if (std::find(seeds.begin(), seeds.end(), peer.address) != seeds.end()) return {};
-    if (peer.node == identity.node) {
-      has_moved = peer.address != own_address;
-    } else {
-      retired[peer.node] = peer.address;
-    }
-  }
-  if (!has_moved) return {};
-  return retired;
 }
 
 }  // namespace vectron::server

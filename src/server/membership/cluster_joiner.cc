@@ -51,9 +51,8 @@ struct ClusterJoiner::Responses {
   Mutex mutex;
   // The latest hello from each probed address; nullopt while the address does not respond.
   std::map<std::string, std::optional<cluster::ProcessHello>> hellos ABSL_GUARDED_BY(mutex);
-  std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);            // by address
-  int in_flight_count ABSL_GUARDED_BY(mutex) = 0;                         // hellos in flight
-  cluster::PeerDirectory::NodeAddressMap retired ABSL_GUARDED_BY(mutex);  // union over all hellos
+  std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);  // by address
+  int in_flight_count ABSL_GUARDED_BY(mutex) = 0;               // hellos in flight
   bool is_registering ABSL_GUARDED_BY(mutex) = false;
   std::optional<StatusOr<cluster::RegisterResponse>> registered ABSL_GUARDED_BY(mutex);
 };
@@ -68,6 +67,7 @@ Status ClusterJoiner::Poll(Identity* identity) {
   if (identity->store == StoreId()) return AttachGateway(identity);
   if (identity->node != NodeId()) return CheckCluster(*identity);
   if (!options_.join.empty()) return Join(options_.join, identity);
+  if (!cluster_id_.empty()) return Join(options_.peers, identity);
   if (!options_.peers.empty()) return Bootstrap(identity);
   identity->initial_members = {{NodeId(1), identity->store, options_.self.addresses.internal}};
   return FinishBootstrap(identity);
@@ -100,10 +100,6 @@ void ClusterJoiner::SendHellos(const std::vector<std::string>& addresses,
           MutexLock lock(responses->mutex);
           --responses->in_flight_count;
           responses->errors[address] = hello.status();
-          if (hello.ok()) {
-            responses->retired.insert(hello->retired_addresses.begin(),
-                                      hello->retired_addresses.end());
-          }
           std::optional<cluster::ProcessHello>& response = responses->hellos[address];
           response = hello.ok() ? std::optional(*std::move(hello)) : std::nullopt;
         },
@@ -145,10 +141,11 @@ Status ClusterJoiner::CheckProtocols(const Identity& identity) const {
 
 Status ClusterJoiner::CheckPeer(const std::string& address, const cluster::ProcessHello& hello,
                                 const Identity& identity) const {
-  if (hello.store == identity.store && hello.instance != ThisInstance()) {
+  if (hello.store == identity.store && hello.cluster_id == identity.cluster_id &&
+      hello.instance != ThisInstance()) {
     return InvalidArgument(fmt::format(
         "{} duplicates the data directory of the node running at {}: both are node {} of cluster "
-        "{}. Stop the other process, or start this one with an empty data directory",
+        "{}. Stop the other process, or start this one with --copy-name or an empty data directory",
         options_.dir, address, identity.node.value(), identity.cluster_id));
   }
   // For a node with peers, a foreign node at one address is just one unreachable peer. Only a
@@ -166,15 +163,12 @@ Status ClusterJoiner::CheckPeer(const std::string& address, const cluster::Proce
                   options_.dir, identity.cluster_id, address, hello.cluster_id));
 }
 
-std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity,
-                                           const cluster::PeerDirectory& directory) {
+std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity) {
   if (environment_.channels == nullptr) return {};
   std::set<std::string> addresses(options_.peers.begin(), options_.peers.end());
   addresses.insert(options_.join.begin(), options_.join.end());
   // A peer that moved may have taken over the previous address of another peer.
-  if (directory.Retired().empty()) {
-    for (const Peer& peer : identity.last_seen_nodes) addresses.insert(peer.address);
-  }
+  for (const Peer& peer : identity.last_seen_nodes) addresses.insert(peer.address);
   SendHellos({addresses.begin(), addresses.end()}, {.is_member = true});
   std::vector<Peer> peers;
   MutexLock lock(responses_->mutex);
@@ -219,22 +213,16 @@ Status ClusterJoiner::FinishBootstrap(Identity* identity) {
   for (const Peer& initial_member : identity->initial_members) {
     if (initial_member.store == identity->store) identity->node = initial_member.node;
   }
-  identity->cluster_id = ClusterIdOf(identity->initial_members);
+  identity->cluster_id =
+      ClusterIdOfCopy(ClusterIdOf(identity->initial_members), options_.copy_name);
   return Save(*identity);
 }
 
 Status ClusterJoiner::Join(const std::vector<std::string>& addresses, Identity* identity) {
   SendHellos(addresses, {.advertises_address = options_.join.empty(), .is_member = true});
-  std::vector<std::string> members;
   std::optional<StatusOr<cluster::RegisterResponse>> registered;
   {
     MutexLock lock(responses_->mutex);
-    for (const auto& [address, hello] : responses_->hellos) {
-      if (!hello.has_value() || hello->node == NodeId()) continue;
-      members.push_back(address);
-      members.insert(members.end(), hello->placement_addresses.begin(),
-                     hello->placement_addresses.end());
-    }
     registered.swap(responses_->registered);
     if (!registered.has_value() && responses_->is_registering) {
       return MakeError(Reason::kUnavailable, "registering with the cluster");
@@ -242,13 +230,7 @@ Status ClusterJoiner::Join(const std::vector<std::string>& addresses, Identity* 
     responses_->is_registering = false;
   }
   if (!registered.has_value()) {
-    if (members.empty()) {
-      return WaitingStatus(fmt::format("cannot reach a cluster at {} for {} to join",
-                                       fmt::join(addresses, ", "),
-                                       options_.self.addresses.internal));
-    }
-    VECTRON_RETURN_IF_ERROR(AdoptRetiredAddresses());
-    environment_.placement->AddAddresses(std::move(members));
+    VECTRON_RETURN_IF_ERROR(FindCluster(addresses));
     Register(identity->store);
     return MakeError(Reason::kUnavailable, "registering with the cluster");
   }
@@ -259,35 +241,46 @@ Status ClusterJoiner::Join(const std::vector<std::string>& addresses, Identity* 
                                  std::string(registered->status().message())));
   }
   identity->node = (*registered)->node;
-  identity->cluster_id = (*registered)->cluster_id;
+  identity->cluster_id = cluster_id_;
   identity->initial_members.clear();
   return Save(*identity);
 }
 
 Status ClusterJoiner::AttachGateway(Identity* identity) {
   SendHellos(options_.join, {.is_member = true});
+  VECTRON_RETURN_IF_ERROR(FindCluster(options_.join));
+  identity->cluster_id = cluster_id_;
+  return OkStatus();
+}
+
+Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
+  const std::string& name = options_.copy_name;
   std::map<std::string, std::vector<cluster::ProcessHello>> clusters;
   size_t count = 0;  // members that responded, plus addresses with a response pending
   {
     MutexLock lock(responses_->mutex);
     for (const auto& [address, hello] : responses_->hellos) {
-      const bool is_member = hello.has_value() && hello->node != NodeId();
+      const bool is_member =
+          hello.has_value() && hello->node != NodeId() &&
+          (name.empty() || hello->cluster_id == ClusterIdOfCopy(hello->cluster_id, name));
       if (is_member) clusters[hello->cluster_id].push_back(*hello);
       count += is_member || !responses_->errors.contains(address) ? 1 : 0;
     }
   }
-  // Require a majority, because a node of another cluster may have taken over one of the addresses.
   for (const auto& [cluster_id, members] : clusters) {
-    if (2 * members.size() <= count) continue;
-    VECTRON_RETURN_IF_ERROR(AdoptRetiredAddresses());
-    identity->cluster_id = cluster_id;
-    environment_.channels->SetCluster(cluster_id);
-    environment_.placement->AddAddresses(members.front().placement_addresses);
+    // Require a majority, because a node of another cluster may have taken over a seed's address.
+    if (cluster_id_.empty() && 2 * members.size() > count) cluster_id_ = cluster_id;
+    if (cluster_id != cluster_id_) continue;
+    // This comes first, because a copy's placement addresses may include those of the original.
+    environment_.channels->SetCluster(cluster_id_);
+    for (const cluster::ProcessHello& member : members) {
+      environment_.placement->AddAddresses(member.placement_addresses);
+    }
     return OkStatus();
   }
   return WaitingStatus(fmt::format(
-      "{} at {}", clusters.size() > 1 ? "found more than one cluster" : "cannot reach a cluster",
-      fmt::join(options_.join, ", ")));
+      "{} at {}{}", clusters.size() > 1 ? "found more than one cluster" : "cannot reach a cluster",
+      fmt::join(addresses, ", "), name.empty() ? "" : " with the copy name " + name));
 }
 
 Status ClusterJoiner::WaitingStatus(std::string reason) const {
@@ -296,15 +289,6 @@ Status ClusterJoiner::WaitingStatus(std::string reason) const {
     if (!error.ok()) reason += fmt::format("; {}", std::string(error.message()));
   }
   return MakeError(Reason::kUnavailable, reason);
-}
-
-Status ClusterJoiner::AdoptRetiredAddresses() {
-  cluster::PeerDirectory::NodeAddressMap retired;
-  {
-    MutexLock lock(responses_->mutex);
-    retired = responses_->retired;
-  }
-  return retired.empty() ? OkStatus() : environment_.retire(retired);
 }
 
 void ClusterJoiner::Register(StoreId store) {

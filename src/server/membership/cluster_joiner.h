@@ -1,6 +1,5 @@
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <string>
 #include <vector>
@@ -26,6 +25,7 @@ class ClusterJoiner {
     // Nodes of a running cluster. If this and `peers` are empty, the node is standalone.
     std::vector<std::string> join;
     cluster::NodeInfo self;  // advertised to other nodes
+    std::string copy_name;   // if set, only a copy with this name is joined or bootstrapped
   };
   // Not owned; everything must outlive the joiner.
   struct Environment {
@@ -34,8 +34,6 @@ class ClusterJoiner {
     cluster::PeerChannels* channels = nullptr;
     cluster::PlacementClient* placement = nullptr;
     cluster::HelloService* hello = nullptr;
-    std::function<Status(const cluster::PeerDirectory::NodeAddressMap&)>
-        retire;  // PeerNetwork::Retire
   };
 
   ClusterJoiner(Options options, const Environment& environment);
@@ -46,7 +44,7 @@ class ClusterJoiner {
 
   // For a member that cannot reach its peers: returns the peers found so far at the configured or
   // remembered addresses. Probes those addresses again periodically.
-  std::vector<Peer> FindPeers(const Identity& identity, const cluster::PeerDirectory& directory);
+  std::vector<Peer> FindPeers(const Identity& identity);
 
  private:
   // State shared with the callbacks of asynchronous calls.
@@ -64,10 +62,11 @@ class ClusterJoiner {
   Status Join(const std::vector<std::string>& addresses, Identity* identity);
   // A stateless gateway only learns the cluster id and the addresses of placement.
   Status AttachGateway(Identity* identity);
+  // Picks the cluster that most responding seeds belong to, and passes its placement addresses to
+  // the client. From then on, calls reach only that cluster. UNAVAILABLE until there is one.
+  Status FindCluster(const std::vector<std::string>& addresses);
   // UNAVAILABLE with `reason` and the last error of each unreachable peer.
   Status WaitingStatus(std::string reason) const;
-  // The catalog of a restored cluster may still contain addresses of the original cluster.
-  Status AdoptRetiredAddresses();
   void Register(StoreId store);
   void SendHellos(const std::vector<std::string>& addresses, const cluster::ExpectedPeer& expected);
   // Persists `identity`, then advertises it in hello responses.
@@ -77,6 +76,7 @@ class ClusterJoiner {
   const Environment environment_;
   const std::shared_ptr<Responses> responses_;
   TimePoint next_hello_;
+  std::string cluster_id_;  // picked by FindCluster
 };
 
 // Builds the hello message of a node with this identity. `peers` is ClusterJoiner::Options::peers.

@@ -22,6 +22,7 @@ std::string Encode(const Identity& identity) {
   std::string text = fmt::format("store {:x}\n", identity.store.value());
   if (identity.node != NodeId()) text += fmt::format("node {}\n", identity.node.value());
   if (!identity.cluster_id.empty()) text += fmt::format("cluster {}\n", identity.cluster_id);
+  if (!identity.address.empty()) text += fmt::format("address {}\n", identity.address);
   const auto add = [&](std::string_view keyword, const std::vector<Peer>& peers) {
     for (const Peer& peer : peers) {
       text += fmt::format("{} {} {:x} {}\n", keyword, peer.node.value(), peer.store.value(),
@@ -46,45 +47,59 @@ std::string Encode(const Identity& identity) {
 StatusOr<Identity> Decode(std::string_view text, const std::string& path) {
   Identity identity;
   std::istringstream lines{std::string(text)};
-  std::string keyword;
-  while (lines >> keyword) {
+  for (std::string line; std::getline(lines, line);) {
+    std::istringstream words(line);
+    std::string keyword;
+    words >> keyword;
     uint64_t node = 0;
     uint64_t store = 0;
     if (keyword == "store") {
-      lines >> std::hex >> store >> std::dec;
+      words >> std::hex >> store >> std::dec;
       identity.store = StoreId(store);
     } else if (keyword == "node") {
-      lines >> node;
+      words >> node;
       identity.node = NodeId(node);
     } else if (keyword == "cluster") {
-      lines >> identity.cluster_id;
+      words >> identity.cluster_id;
+    } else if (keyword == "address") {
+      words >> identity.address;
     } else if (keyword == "founder" || keyword == "neighbour") {
       Peer& peer = (keyword == "founder" ? identity.initial_members : identity.last_seen_nodes)
                        .emplace_back();
-      lines >> node >> std::hex >> store >> std::dec >> peer.address;
+      words >> node >> std::hex >> store >> std::dec;
+      // A standalone node without an internal listener has no address.
+      if (words && !(words >> peer.address)) words.clear();
       peer.node = NodeId(node);
       peer.store = StoreId(store);
     } else if (keyword == "roles") {
       cluster::Roles roles;
-      lines >> node >> roles.placement >> roles.worker >> roles.gateway;
+      words >> node >> roles.placement >> roles.worker >> roles.gateway;
       for (Peer& initial_member : identity.initial_members) {
         if (initial_member.node == NodeId(node)) initial_member.roles = roles;
       }
     } else if (keyword == "founded") {
       identity.is_bootstrapped = true;
     } else if (keyword == "placement") {
-      lines >> node;
+      words >> node;
       identity.placement_replica = ReplicaId(node);
     } else {
-      lines.setstate(std::ios::failbit);
+      words.setstate(std::ios::failbit);
     }
-    if (!lines) return Corruption(fmt::format("{}: '{}' is malformed", path, keyword));
+    if (!words) return Corruption(fmt::format("{}: '{}' is malformed", path, keyword));
   }
   if (identity.store == StoreId()) return Corruption(fmt::format("{} has no store id", path));
   return identity;
 }
 
 }  // namespace
+
+std::string OriginOf(std::string_view cluster_id) {
+  return std::string(cluster_id.substr(0, cluster_id.find('/')));
+}
+
+std::string ClusterIdOfCopy(std::string_view cluster_id, std::string_view name) {
+  return name.empty() ? OriginOf(cluster_id) : fmt::format("{}/{}", OriginOf(cluster_id), name);
+}
 
 bool HasIdentity(const std::string& dir) {
   std::error_code error;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "base/error.h"
@@ -15,7 +16,9 @@ struct Identity {
   StoreId store;  // random; 0 for a stateless gateway, whose identity is never saved
   // The node id and cluster id; 0 and empty until the node belongs to a cluster.
   NodeId node;
-  std::string cluster_id;
+  std::string cluster_id;  // see ClusterIdOfCopy
+  // The node's ServeConfig::advertised(). Empty in a file written by an earlier version.
+  std::string address;
   // The initial members that this node voted for; empty if it joined an existing cluster.
   std::vector<Peer> initial_members;
 
@@ -33,6 +36,13 @@ struct Identity {
 
   bool operator==(const Identity&) const = default;
 };
+
+// A copy of a cluster has the id ORIGIN/NAME (ADR 56). Nodes identify themselves to each other by
+// the whole id. The catalog and the shards, which were copied, contain only ORIGIN.
+//
+// Returns ORIGIN alone if `name` is empty. Both accept the id of an original or of a copy.
+std::string ClusterIdOfCopy(std::string_view cluster_id, std::string_view name);
+std::string OriginOf(std::string_view cluster_id);
 
 bool HasIdentity(const std::string& dir);
 // Reads the identity file, or creates it with a new store id. Errors: CORRUPTION,

@@ -23,9 +23,11 @@ TEST(IdentityTest, AllFieldsRoundTrip) {
   const vectron::testing::TempDir dir;
   Identity identity = *LoadIdentity(dir.path());
   identity.node = NodeId(3);
-  identity.cluster_id = "c1";
+  identity.cluster_id = "c1/copy";
+  identity.address = "b:1";
   identity.initial_members = {{NodeId(1), StoreId(~uint64_t{0}), "[::1]:6335"},
-                              {NodeId(3), StoreId(5), "b:1", {false, true, false}}};
+                              {NodeId(3), StoreId(5), "b:1", {false, true, false}},
+                              {NodeId(4), StoreId(6), ""}};
   identity.is_bootstrapped = true;
   identity.placement_replica = ReplicaId(2);
   identity.last_seen_nodes = {{NodeId(9), StoreId(7), "c:1"}};

@@ -83,7 +83,7 @@ std::string LocalStatus::PlacementError(const cluster::ClusterMap* map,
   return fmt::format(
       "the placement group (cluster metadata) has no quorum: {} of its {} members are unreachable: "
       "{}. Restart them with their data directories; if most nodes of the cluster have new "
-      "addresses, start each node with all of the new addresses in --peers",
+      "addresses, start each node with --moved-from and all of the new addresses in --peers",
       unreachable_count, members.size(), unreachable_list);
 }
 

@@ -22,10 +22,8 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   std::unique_ptr<PeerNetwork> network(new PeerNetwork(config));
   // A stateless gateway has no data directory and receives no internal calls.
   const bool is_stateless = identity.store == StoreId();
-  if (!is_stateless) {
-    VECTRON_ASSIGN_OR_RETURN(network->saved_, LoadAddresses(config.data_dir));
-  }
-  for (const auto& [host, ip] : network->saved_.ips) {
+  if (!is_stateless) network->saved_ips_ = LoadAddresses(config.data_dir);
+  for (const auto& [host, ip] : network->saved_ips_) {
     network->identity_->resolver().Learn(host, ip, net::Resolver::Source::kObserved);
   }
   cluster::PeerChannels::Options channels;
@@ -43,8 +41,6 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   network->workers_ =
       std::make_unique<cluster::WorkerStubs>(network->channels_.get(), &network->directory_);
   if (!is_stateless) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
-  // This must happen before the node presents itself as a member that others can join.
-  VECTRON_RETURN_IF_ERROR(network->RetireOldAddresses(identity));
   network->identity_->SetSelf({identity.cluster_id, identity.store, network->internal_address()});
   return network;
 }
@@ -53,7 +49,6 @@ Status PeerNetwork::Listen(const Identity& identity) {
   cluster::PeerServerOptions options;
   options.listen = config_.internal_listen.ToString();
   relay_ = std::make_unique<cluster::RelayService>(channels_.get(), &directory_);
-  options.directory = &directory_;
   options.relay = relay_.get();
   options.maps = maps_.get();
   options.identity = identity_.get();
@@ -85,27 +80,11 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
   return OkStatus();
 }
 
-Status PeerNetwork::RetireOldAddresses(const Identity& identity) {
-  const auto retired = AddressesToRetire(identity, internal_address(),
-                                         config_.join.empty() ? config_.peers : config_.join);
-  directory_.Retire(saved_.retired);
-  if (retired.empty()) return OkStatus();
-  VECTRON_LOG_WARN(
-      "this node and all its seeds have new addresses: assuming that the cluster was moved or "
-      "restored, and not contacting the previous addresses");
-  return Retire(retired);
-}
-
-Status PeerNetwork::Retire(const cluster::PeerDirectory::NodeAddressMap& addresses) {
-  directory_.Retire(addresses);
-  return HasIdentity(config_.data_dir) ? PersistAddresses() : OkStatus();
-}
-
 Status PeerNetwork::PersistAddresses() {
-  SavedAddresses current{identity_->resolver().Observed(), directory_.Retired()};
-  if (current == saved_) return OkStatus();
+  net::Resolver::HostIps current = identity_->resolver().Observed();
+  if (current == saved_ips_) return OkStatus();
   VECTRON_RETURN_IF_ERROR(SaveAddresses(config_.data_dir, current));
-  saved_ = std::move(current);
+  saved_ips_ = std::move(current);
   return OkStatus();
 }
 

@@ -38,9 +38,6 @@ class PeerNetwork {
 
   // Saves what was learned about peers' addresses, if it has changed. DISK_FULL, INTERNAL.
   Status PersistAddresses();
-  // PeerDirectory::Retire, durably unless this is a stateless gateway.
-  Status Retire(const cluster::PeerDirectory::NodeAddressMap& addresses);
-  const cluster::PeerDirectory& directory() const { return directory_; }
 
   // The address at which other nodes reach this one; empty if there is no listener.
   std::string internal_address() const;
@@ -59,12 +56,11 @@ class PeerNetwork {
   explicit PeerNetwork(const ServeConfig& config) : config_(config) {}
 
   Status Listen(const Identity& identity);
-  Status RetireOldAddresses(const Identity& identity);
 
   const ServeConfig config_;
   const std::shared_ptr<cluster::IdentityService> identity_ =
       std::make_shared<cluster::IdentityService>();
-  SavedAddresses saved_;
+  net::Resolver::HostIps saved_ips_;
   cluster::PeerDirectory directory_;
   std::unique_ptr<cluster::PeerChannels> channels_;
   std::unique_ptr<cluster::PlacementClient> placement_;

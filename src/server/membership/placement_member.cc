@@ -61,7 +61,7 @@ Status PlacementMember::StartMember(ReplicaId replica,
   placement::PlacementOptions options = options_.placement;
   options.node = identity_.node;
   options.self = replica;
-  options.cluster_id = identity_.cluster_id;
+  options.cluster_id = OriginOf(identity_.cluster_id);
   options.initial_members = std::move(initial_members);
   VECTRON_ASSIGN_OR_RETURN(member_, placement::Placement::Start(options, environment_.placement));
   environment_.client->SetLocal(identity_.node, member_.get());
@@ -144,9 +144,12 @@ void PlacementMember::RecordNodes(const cluster::ClusterMap& map) {
     }
   }
   if (environment_.server != nullptr) environment_.server->hello().Set(std::move(hello));
-  if (last_seen_nodes == identity_.last_seen_nodes) return;
+  // The first map also makes the outcome of ResolveAddressChange durable. Until the cluster has
+  // accepted the node, an operator can still correct a wrong flag.
+  if (is_identity_saved_ && last_seen_nodes == identity_.last_seen_nodes) return;
   identity_.last_seen_nodes = std::move(last_seen_nodes);
   const Status saved = SaveIdentity(options_.data_dir, identity_);
+  is_identity_saved_ = saved.ok();
   if (!saved.ok())
     VECTRON_LOG_WARN("failed to save the addresses of the cluster's nodes: {}", saved.ToString());
 }

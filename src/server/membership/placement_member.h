@@ -68,6 +68,7 @@ class PlacementMember {
 
   // Accessed only by `thread_` while it runs.
   Identity identity_;
+  bool is_identity_saved_ = false;  // by the last RecordNodes
   std::unique_ptr<placement::Placement> member_;
   std::unique_ptr<Thread> thread_;
 };

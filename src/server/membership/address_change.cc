@@ -1,0 +1,67 @@
+#include "server/membership/address_change.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/logging.h"
+
+namespace vectron::server {
+namespace {
+
+std::string RecordedAddress(const Identity& identity) {
+  if (!identity.address.empty()) return identity.address;
+  for (const Peer& peer : identity.known_nodes()) {
+    if (peer.node == identity.node) return peer.address;
+  }
+  return {};
+}
+
+bool HasOnlyNewPeers(const ServeConfig& config, const Identity& identity) {
+  const std::vector<Peer>& known = identity.known_nodes();
+  return !config.peers.empty() && std::none_of(known.begin(), known.end(), [&](const Peer& peer) {
+    return std::binary_search(config.peers.begin(), config.peers.end(), peer.address);
+  });
+}
+
+Status BecomeCopy(const std::string& name, Identity* identity) {
+  const std::string original =
+      std::exchange(identity->cluster_id, ClusterIdOfCopy(identity->cluster_id, name));
+  VECTRON_LOG_WARN("starting as part of a copy of cluster {}, with the new cluster id {}", original,
+                   identity->cluster_id);
+  return OkStatus();
+}
+
+}  // namespace
+
+Status ResolveAddressChange(const ServeConfig& config, Identity* identity) {
+  const std::string recorded = RecordedAddress(*identity);
+  identity->address = config.advertised().ToString();
+  if (identity->node == NodeId()) return OkStatus();
+  if (!config.copy_name.empty() &&
+      identity->cluster_id != ClusterIdOfCopy(identity->cluster_id, config.copy_name)) {
+    return BecomeCopy(config.copy_name, identity);
+  }
+  if (recorded.empty() || recorded == identity->address || recorded == config.moved_from) {
+    return OkStatus();
+  }
+  const std::vector<Peer>& known = identity->known_nodes();
+  const bool is_alone = known.size() == 1 && known.front().node == identity->node;
+  if (is_alone && config.peers.empty() && config.join.empty()) return OkStatus();
+  if (config.copy_name.empty() && config.moved_from.empty() && HasOnlyNewPeers(config, *identity)) {
+    const std::string peers = fmt::format("{}", fmt::join(config.peers, ","));
+    return BecomeCopy(fmt::format("{:016x}", XXH3_64bits(peers.data(), peers.size())), identity);
+  }
+  return InvalidArgument(fmt::format(
+      "{0} belongs to node {1} of cluster {2} at {3}, but this process advertises {4}. If that "
+      "node has moved here, pass --moved-from {3}. If the directory is a copy, pass the same new "
+      "--copy-name to every copied node, which separates them from the original cluster",
+      config.data_dir, identity->node.value(), identity->cluster_id, recorded, identity->address));
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,22 @@
+#pragma once
+
+#include "base/error.h"
+#include "server/config.h"
+#include "server/membership/identity.h"
+
+namespace vectron::server {
+
+// Decides what a data directory is when it starts with `config`, and updates the address and the
+// cluster id in `identity` (ADR 56). Must run before the node contacts any other node.
+//
+// A member that starts at a new advertised address has either moved or been copied, and its files
+// cannot tell which. The first rule that applies decides:
+//
+// 1. With a new --copy-name, it belongs to that copy of the cluster.
+// 2. If its address is unchanged, or --moved-from names the old one, it is the same member.
+// 3. If it knows no other node and has no seeds, it can reach nobody, and starts anywhere.
+// 4. If --peers has only new addresses, it belongs to a copy that is named after that list.
+// 5. Otherwise it must not start. Returns INVALID_ARGUMENT, which explains the choices.
+Status ResolveAddressChange(const ServeConfig& config, Identity* identity);
+
+}  // namespace vectron::server
