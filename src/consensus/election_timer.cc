@@ -1,7 +1,10 @@
 #include "consensus/election_timer.h"
 
+#include <algorithm>
 #include <chrono>
+#include <cstdint>
 #include <utility>
+#include <vector>
 
 #include "base/random.h"
 
@@ -15,8 +18,6 @@ constexpr std::chrono::milliseconds kFailoverRetry{10};
 // Minimum wait after a new term starts, so that voters can persist their votes. Starting another
 // term too early would invalidate those votes. The wait doubles each time it proves too short.
 constexpr std::chrono::milliseconds kVoteTime{50};
-// The election timeout is this many times longer while large messages arrive from the leader.
-constexpr uint64_t kBulkTimeoutFactor = 4;
 
 uint64_t Hash(GroupId group, ReplicaId replica) {
   return Random(group.value() * 0x9e3779b97f4a7c15u + replica.value()).Next();
@@ -69,11 +70,21 @@ Status ElectionTimer::CampaignIfDue(TimePoint now) {
   return campaigned;
 }
 
-// On a slow link, heartbeats queue behind data that is already in flight, so the election timer is
-// slowed down. The failure detector still detects a dead leader at the usual speed.
-bool ElectionTimer::ShouldSkipTick() {
-  return detector_->IsSendingBulk(peers_->NodeOf(node_->GetStatus().leader)) &&
-         ++bulk_ticks_ % kBulkTimeoutFactor != 0;
+bool ElectionTimer::IsCongested() const {
+  const RawNode::Status status = node_->GetStatus();
+  if (!status.is_leader()) return detector_->IsCongested(peers_->NodeOf(status.leader));
+  const std::vector<ReplicaId>& voters = node_->membership().voters;
+  return std::any_of(voters.begin(), voters.end(), [&](ReplicaId voter) {
+    return detector_->IsCongested(peers_->NodeOf(voter));
+  });
+}
+
+// Skipping ticks extends both a follower's election timeout and the period of the leader's quorum
+// check (Raft thesis section 6.2). Heartbeats keep their pace, because other links may be clear.
+Status ElectionTimer::Tick() {
+  if (!IsCongested()) return node_->Tick();
+  if (++congested_ticks_ % heartbeat_ticks_ == 0) VECTRON_RETURN_IF_ERROR(node_->Ping());
+  return congested_ticks_ % FailureDetector::kCongestionFactor == 0 ? node_->Tick() : OkStatus();
 }
 
 }  // namespace vectron::consensus

@@ -1,6 +1,6 @@
 #pragma once
 
-#include <cstdint>
+#include <cstddef>
 #include <optional>
 
 #include "base/clock.h"
@@ -13,7 +13,7 @@
 namespace vectron::consensus {
 
 // Adjusts the timing of the Raft core's elections. Campaigns early when there is known to be no
-// leader, and slows the core's election timeout while the leader is sending large messages.
+// leader, and slows the core's timeouts while a link to or from the leader is congested.
 //
 // Invariants:
 // - Early campaigns stop once there is a leader, or `election_max` after they were scheduled.
@@ -23,13 +23,14 @@ namespace vectron::consensus {
 class ElectionTimer {
  public:
   ElectionTimer(GroupId group, ReplicaId self, RawNode* node, const GroupPeers* peers,
-                const FailureDetector* detector, Duration election_max)
+                const FailureDetector* detector, Duration election_max, size_t heartbeat_ticks)
       : group_(group),
         self_(self),
         node_(node),
         peers_(peers),
         detector_(detector),
-        election_max_(election_max) {}
+        election_max_(election_max),
+        heartbeat_ticks_(heartbeat_ticks) {}
 
   // Returns how long this replica waits before it campaigns to replace the leader on node `lost`.
   Duration FailoverDelay(NodeId lost, bool is_behind) const;
@@ -45,22 +46,25 @@ class ElectionTimer {
   // Call after every tick of the core.
   Status CampaignIfDue(TimePoint now);
 
-  // Call once per tick. Returns true if the core must not be ticked.
-  bool ShouldSkipTick();
+  // Call once per tick. Ticks the core, and returns its error, if any.
+  Status Tick();
 
  private:
+  bool IsCongested() const;
+
   const GroupId group_;
   const ReplicaId self_;
   RawNode* const node_;
   const GroupPeers* const peers_;
   const FailureDetector* const detector_;
   const Duration election_max_;
+  const size_t heartbeat_ticks_;
 
   std::optional<TimePoint> campaign_at_;  // Empty if no campaign is scheduled.
   TimePoint campaign_until_;
   Term campaign_term_;  // Term seen at the last campaign check.
   Duration vote_time_{};
-  uint64_t bulk_ticks_ = 0;  // Ticks during which the leader's node was sending large messages.
+  size_t congested_ticks_ = 0;
 };
 
 }  // namespace vectron::consensus

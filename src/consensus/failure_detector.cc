@@ -6,6 +6,12 @@
 #include <utility>
 
 namespace vectron::consensus {
+namespace {
+
+// A silent peer is pinged on the second tick, so a response after this many ticks is late.
+constexpr int kLateTicks = 4;
+
+}  // namespace
 
 void FailureDetector::Watch(const std::set<NodeId>& peers) {
   MutexLock lock(mutex_);
@@ -17,20 +23,22 @@ bool FailureDetector::OnMessageReceived(NodeId peer) {
   MutexLock lock(mutex_);
   const auto it = peers_.find(peer);
   if (it == peers_.end()) return false;
-  it->second.missed_ticks = 0;
-  return std::exchange(it->second.is_unreachable, false);
+  Peer& state = it->second;
+  if (state.missed_ticks >= kLateTicks && !state.is_unreachable) state.saw_congestion = true;
+  state.missed_ticks = 0;
+  return std::exchange(state.is_unreachable, false);
 }
 
 void FailureDetector::OnPartialMessage(NodeId peer) {
   MutexLock lock(mutex_);
   const auto it = peers_.find(peer);
-  if (it != peers_.end()) it->second.bulk_ticks = options_.missed_ticks_max;
+  if (it != peers_.end()) it->second.saw_congestion = true;
 }
 
-bool FailureDetector::IsSendingBulk(NodeId peer) const {
+bool FailureDetector::IsCongested(NodeId peer) const {
   MutexLock lock(mutex_);
   const auto it = peers_.find(peer);
-  return it != peers_.end() && it->second.bulk_ticks > 0;
+  return it != peers_.end() && it->second.congested_ticks > 0 && !it->second.is_unreachable;
 }
 
 bool FailureDetector::OnDisconnected(NodeId peer, TimePoint now) {
@@ -52,10 +60,16 @@ FailureDetector::Changes FailureDetector::Tick(TimePoint now) {
       peer.pressure = MemoryPressure::kNormal;
     }
     if (peer.disk_full_ticks > 0) --peer.disk_full_ticks;
-    if (peer.bulk_ticks > 0) --peer.bulk_ticks;
+    if (peer.disk_stalled_ticks > 0) --peer.disk_stalled_ticks;
+    if (peer.congested_ticks > 0) --peer.congested_ticks;
+    if (std::exchange(peer.saw_congestion, false)) {
+      peer.congested_ticks = CongestedTicks();
+      changes.congested.push_back(id);
+    }
+    const int factor = peer.congested_ticks > 0 ? kCongestionFactor : 1;
     // Do not ping a peer that has sent a message since the last tick.
     if (++peer.missed_ticks > 1) changes.to_ping.push_back(id);
-    if (peer.missed_ticks > options_.missed_ticks_max &&
+    if (peer.missed_ticks > factor * options_.missed_ticks_max &&
         !std::exchange(peer.is_unreachable, true)) {
       peer.unreachable_since = now;
       changes.unreachable.push_back(id);
@@ -89,6 +103,8 @@ void FailureDetector::OnPressureMessage(NodeId peer, std::string_view message) {
   const auto it = peers_.find(peer);
   if (it == peers_.end()) return;
   const int lifetime_ticks = 3 * options_.missed_ticks_max;
+  if (message == kCongested) it->second.congested_ticks = CongestedTicks();
+  if (message == kDiskStalled) it->second.disk_stalled_ticks = lifetime_ticks;
   if (message == kDiskFull || message == kDiskExhausted) {
     it->second.disk_full_ticks = lifetime_ticks;
     it->second.is_disk_exhausted = message == kDiskExhausted;
@@ -100,10 +116,16 @@ void FailureDetector::OnPressureMessage(NodeId peer, std::string_view message) {
   }
 }
 
+void FailureDetector::SetLocalStall(NodeId self) {
+  MutexLock lock(mutex_);
+  stalled_self_ = self;
+}
+
 Status FailureDetector::CheckDiskQuorum(const std::vector<Member>& members, DiskSpaceUse use,
                                         NodeId unusable) const {
   int margin = 0;  // Usable voters minus unusable voters.
-  std::optional<NodeId> full;
+  NodeId full;
+  NodeId stalled;
   MutexLock lock(mutex_);
   for (const Member& member : members) {
     if (member.learner) continue;
@@ -111,19 +133,25 @@ Status FailureDetector::CheckDiskQuorum(const std::vector<Member>& members, Disk
     const Peer peer = it == peers_.end() ? Peer() : it->second;
     const bool is_full =
         peer.disk_full_ticks > 0 && (use == DiskSpaceUse::kGrowth || peer.is_disk_exhausted);
+    const bool is_stalled =
+        peer.disk_stalled_ticks > 0 || (stalled_self_ != NodeId() && member.node == stalled_self_);
     if (is_full) full = member.node;
-    margin += is_full || peer.is_unreachable || member.node == unusable ? -1 : 1;
+    if (is_stalled) stalled = member.node;
+    margin += is_full || is_stalled || peer.is_unreachable || member.node == unusable ? -1 : 1;
   }
-  if (margin > 0 || !full.has_value()) return OkStatus();
-  return MakeError(
-      Reason::kDiskFull,
-      fmt::format("the disk of node {} is full, and there is no quorum without it", full->value()));
+  const bool has_full = full != NodeId();
+  if (margin > 0 || (!has_full && stalled == NodeId())) return OkStatus();
+  return MakeError(has_full ? Reason::kDiskFull : Reason::kUnavailable,
+                   fmt::format("the disk of node {} is {}, and there is no quorum without it",
+                               (has_full ? full : stalled).value(), has_full ? "full" : "stalled"));
 }
 
-bool FailureDetector::HasAnyFullDisk() const {
+bool FailureDetector::HasAnyDiskFault() const {
   MutexLock lock(mutex_);
-  return std::any_of(peers_.begin(), peers_.end(),
-                     [](const auto& peer) { return peer.second.disk_full_ticks > 0; });
+  return stalled_self_ != NodeId() ||
+         std::any_of(peers_.begin(), peers_.end(), [](const auto& peer) {
+           return peer.second.disk_full_ticks > 0 || peer.second.disk_stalled_ticks > 0;
+         });
 }
 
 MemoryPressure FailureDetector::PressureOf(NodeId peer) const {

@@ -19,6 +19,11 @@ namespace vectron::consensus {
 // After too many ticks without a message, a peer is unreachable until its next message arrives.
 // Also tracks the memory and disk pressure that peers report.
 //
+// A link is congested for a few seconds after it carried part of a large message, or after a
+// message arrived late. Queueing and TCP retransmissions can silence such a link for longer than an
+// election timeout, so all timeouts that concern the peer are kCongestionFactor times longer. Only
+// the receiver can observe congestion, so it tells the sender.
+//
 // Thread-safe. Time is counted in ticks, so a process that was paused handles its backlog of
 // messages before it suspects any peer.
 class FailureDetector {
@@ -26,6 +31,9 @@ class FailureDetector {
   // Probe messages exchanged between hosts.
   static constexpr std::string_view kPing = "?";
   static constexpr std::string_view kPong = "!";
+  // Tells the peer that the link from it is congested.
+  static constexpr std::string_view kCongested = "c";
+  static constexpr int kCongestionFactor = 4;
 
   struct Options {
     Duration interval;  // Time between ticks.
@@ -35,6 +43,7 @@ class FailureDetector {
   struct Changes {
     std::vector<NodeId> to_ping;
     std::vector<NodeId> unreachable;  // Peers that became unreachable in this tick.
+    std::vector<NodeId> congested;    // Peers to send kCongested to.
   };
 
   explicit FailureDetector(const Options& options) : options_(options) {}
@@ -48,9 +57,10 @@ class FailureDetector {
 
   // Records a message from `peer`. Returns true if the peer was unreachable.
   bool OnMessageReceived(NodeId peer);
-  // Part of a large message arrived. IsSendingBulk is then true for a few ticks.
+  // Part of a large message arrived.
   void OnPartialMessage(NodeId peer);
-  bool IsSendingBulk(NodeId peer) const;
+  // Returns true if the link to or from `peer` is congested, and the peer is still reachable.
+  bool IsCongested(NodeId peer) const;
   // Marks `peer` unreachable because its connection broke. Returns false if it already was.
   bool OnDisconnected(NodeId peer, TimePoint now);
 
@@ -72,14 +82,20 @@ class FailureDetector {
   static constexpr std::string_view kDiskFull = "d";
   // Sent instead of kDiskFull while the host cannot write its log at all.
   static constexpr std::string_view kDiskExhausted = "D";
-  // Records a memory or disk pressure message. Ignores other messages.
+  // Sent while a write to the host's log hangs. Expires like PressureMessage.
+  static constexpr std::string_view kDiskStalled = "s";
+  // Records a message about memory, disk or congestion. Ignores other messages.
   void OnPressureMessage(NodeId peer, std::string_view message);
   MemoryPressure PressureOf(NodeId peer) const;
+  // Pass this host's node id while its own disk is stalled, and 0 otherwise.
+  void SetLocalStall(NodeId self);
   // Returns DISK_FULL if `members` cannot form a quorum for `use` without a peer whose disk is
-  // full. Unreachable peers and `unusable` (0 for none) do not count toward the quorum.
+  // full, or UNAVAILABLE if they cannot without a node whose disk is stalled. Unreachable peers and
+  // `unusable` (0 for none) do not count toward the quorum.
   Status CheckDiskQuorum(const std::vector<Member>& members, DiskSpaceUse use,
                          NodeId unusable) const;
-  bool HasAnyFullDisk() const;
+  // If this returns false, CheckDiskQuorum succeeds.
+  bool HasAnyDiskFault() const;
   std::vector<NodeId> Watched() const;
 
  private:
@@ -91,13 +107,19 @@ class FailureDetector {
     int pressure_ticks = 0;   // Ticks until `pressure` expires.
     int disk_full_ticks = 0;  // Ticks until the last kDiskFull expires.
     bool is_disk_exhausted = false;
-    int bulk_ticks = 0;  // Ticks until the last OnPartialMessage expires.
+    int disk_stalled_ticks = 0;   // Ticks until the last kDiskStalled expires.
+    int congested_ticks = 0;      // Ticks until the link no longer counts as congested.
+    bool saw_congestion = false;  // This host observed congestion since the last tick.
   };
+
+  // Outlasts the extended timeout.
+  int CongestedTicks() const { return 2 * kCongestionFactor * options_.missed_ticks_max; }
 
   const Options options_;
   mutable Mutex mutex_;
   std::map<NodeId, Peer> peers_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_tick_ ABSL_GUARDED_BY(mutex_);
+  NodeId stalled_self_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::consensus

@@ -60,6 +60,35 @@ TEST_F(FailureDetectorTest, BrokenConnectionMarksPeerUnreachableImmediately) {
   EXPECT_TRUE(detector_.OnMessageReceived(kPeer));
 }
 
+TEST_F(FailureDetectorTest, CongestedPeerIsToldAndGetsALongerTimeout) {
+  detector_.OnPartialMessage(kPeer);
+  EXPECT_THAT(NextTick().congested, ElementsAre(kPeer));
+  for (int i = 1; i < 3 * FailureDetector::kCongestionFactor; ++i) {
+    EXPECT_THAT(NextTick().unreachable, IsEmpty());
+  }
+  EXPECT_TRUE(detector_.IsCongested(kPeer));
+  EXPECT_THAT(NextTick().unreachable, ElementsAre(kPeer));
+  EXPECT_FALSE(detector_.IsCongested(kPeer));
+}
+
+TEST_F(FailureDetectorTest, ReportedCongestionIsNotEchoedAndExpires) {
+  detector_.OnPressureMessage(kPeer, FailureDetector::kCongested);
+  EXPECT_TRUE(detector_.IsCongested(kPeer));
+  for (int i = 0; i < 30; ++i) {
+    EXPECT_THAT(NextTick().congested, IsEmpty());
+    detector_.OnMessageReceived(kPeer);
+  }
+  EXPECT_FALSE(detector_.IsCongested(kPeer));
+}
+
+TEST_F(FailureDetectorTest, LateMessageShowsCongestion) {
+  FailureDetector detector(FailureDetector::Options{kInterval, 6});
+  detector.Watch({kPeer});
+  for (int i = 0; i < 5; ++i) detector.Tick(now_ += kInterval);
+  detector.OnMessageReceived(kPeer);
+  EXPECT_THAT(detector.Tick(now_ += kInterval).congested, ElementsAre(kPeer));
+}
+
 TEST_F(FailureDetectorTest, UnwatchedPeerIsNotPinged) {
   detector_.Watch({});
   EXPECT_EQ(detector_.NextTick(), TimePoint::max());

@@ -50,7 +50,7 @@ class TransportReceiver {
  public:
   virtual ~TransportReceiver() = default;
 
-  // `messages` is empty when only part of a large message has arrived.
+  // Called with empty `messages` whenever part of a large message has arrived.
   virtual void OnMessages(NodeId from, std::vector<GroupMessage> messages) = 0;
 
   // Called when `from` starts sending a snapshot of size `bytes`. Returns the directory for its

@@ -42,7 +42,7 @@ struct Part {
   uint32_t attempts = 0;
   uint32_t corruption_count = 0;  // Consecutive attempts that failed with corruption.
   RetryWindow retry_window;
-  Status disk_full;  // The last DISK_FULL error, if any.
+  Status cause;  // The last DISK_FULL error or, without one, the last UNAVAILABLE error.
   size_t first_replica = 0;
   NodeId target;                 // The node of the current attempt.
   std::optional<NodeId> leader;  // The leader hint from the last error.
@@ -270,7 +270,10 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       return OnPartFinished();
     }
     if (Op::kIsWrite && IsOutcomeUnknown(status)) part->maybe_applied = true;
-    if (ReasonOf(status) == Reason::kDiskFull) part->disk_full = status;
+    if (ReasonOf(status) == Reason::kDiskFull ||
+        (ReasonOf(status) == Reason::kUnavailable && ReasonOf(part->cause) != Reason::kDiskFull)) {
+      part->cause = status;
+    }
     part->retry_window.RecordFailure(status, core_.clock().Now());
     switch (ClassifyError(status, Op::kIsWrite, part->shard->replicas.size())) {
       case RetryAction::kFinal:
@@ -350,9 +353,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   void StopRetrying(PartType* part) {
-    // The leader's DISK_FULL error is more useful than a follower's redirect.
-    if (LeaderHint(part->outcome.status()) && !part->disk_full.ok())
-      part->outcome = part->disk_full;
+    // A follower's redirect does not explain why the request failed.
+    if (LeaderHint(part->outcome.status()) && !part->cause.ok()) part->outcome = part->cause;
     part->outcome = RetriesExhaustedError(*part->shard, part->outcome.status(), Op::kIsWrite,
                                           part->maybe_applied);
     OnPartFinished();

@@ -407,6 +407,18 @@ TEST_F(GatewayReplicasTest, TokensCoverEverythingReturned) {
   expect_gone(fetched->token);
 }
 
+TEST_F(GatewayReplicasTest, ErrorOfTheLeaderIsReportedInsteadOfARedirect) {
+  const ShardId shard = ShardOfZero();
+  const Status redirect = NotLeader(GroupOf(shard), NodeId(1));
+  cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "the disk is stalled")});
+  cluster_.Inject(shard, {redirect}, 10'000);
+  RequestOptions options;
+  options.deadline = SystemClock().Now() + std::chrono::milliseconds(200);
+  const auto report = Write(DeletePoints{Ids(0, 1)}, options);
+  ASSERT_TRUE(report.ok()) << report.status();
+  EXPECT_THAT(std::string(report->status.message()), ::testing::HasSubstr("the disk is stalled"));
+}
+
 TEST_F(GatewayReplicasTest, VerifyComparesReplicasAtOneLogIndex) {
   const ShardId shard = ShardOfZero();
   ASSERT_TRUE(Write(UpsertPoints{{MakePoint(0, {1, 1})}})->status.ok());

@@ -217,7 +217,7 @@ def test_requests_without_a_quorum_fail_long_before_their_timeout(faulty):
         assert result.result()[0] in (503, 504), result.result()
 
 
-def test_a_write_that_outlasts_the_retry_window_on_a_slow_link_succeeds(
+def test_a_write_that_outlasts_the_retry_window_on_a_slow_link_causes_no_election(
     make_fault_cluster, make_collection
 ):
     cluster = make_fault_cluster()
@@ -225,6 +225,13 @@ def test_a_write_that_outlasts_the_retry_window_on_a_slow_link_succeeds(
     cluster.wait_healthy()
     leader = cluster.busiest_leader()
     gateway = next(node for node in cluster.nodes if node is not leader)
+
+    def terms():
+        status = leader.admin("status")
+        return [group["term"] for group in (status["placement"], *status["shards"])]
+
+    before = terms()
     for node in cluster.nodes:
         cluster.slow_link(node, mbit_per_s=20)
     request(gateway, "PUT", COLLECTION + "/points", batch("x" * (8_000_000 // BATCH)))
+    assert terms() == before

@@ -160,9 +160,9 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       is_exhausted = window_.IsExhausted();
     }
     if (is_exhausted) {
-      return Finish(MakeError(Reason::kUnavailable,
-                              fmt::format("placement has no reachable leader (last error: {})",
-                                          std::string(failure.message()))));
+      return Finish(
+          MakeError(Reason::kUnavailable, fmt::format("placement is unavailable (last error: {})",
+                                                      std::string(failure.message()))));
     }
     const Duration delay = client_.options_.retry_delay;
     if (kind_ == Kind::kWatch || SystemClock().Now() + delay >= deadline_) {

@@ -45,8 +45,10 @@ class IncomingMessages final : public IncomingCall {
   }
   Status Take(RaftTransport* transport, std::string_view message) {
     VECTRON_ASSIGN_OR_RETURN(MessageFrame frame, Decode<MessageFrame>(message));
+    // Reported separately, because on a slow link most fragments share a frame with a heartbeat.
+    if (frame.part.has_value()) transport->OnMessages(NodeId(from_), {});
     VECTRON_ASSIGN_OR_RETURN(auto messages, reader_->Take(std::move(frame)));
-    transport->OnMessages(NodeId(from_), std::move(messages));
+    if (!messages.empty()) transport->OnMessages(NodeId(from_), std::move(messages));
     return OkStatus();
   }
   void Leave() {

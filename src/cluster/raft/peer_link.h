@@ -21,9 +21,10 @@ namespace vectron::cluster {
 struct PeerLinkOptions {
   MessageQueue::Limits queue;
   // The peer is pinged at this interval, and considered lost if it does not respond within the
-  // timeout.
+  // timeout. Losing a peer starts elections, so the timeout must outlast repeated retransmissions
+  // on a congested link. The host's failure detector notices a hung peer sooner.
   std::chrono::milliseconds keepalive_interval{500};
-  std::chrono::milliseconds keepalive_timeout{500};
+  std::chrono::milliseconds keepalive_timeout{1'500};
   std::chrono::milliseconds connect_timeout{1'000};
   // The initial and maximum backoff for reconnecting after the stream breaks.
   std::chrono::milliseconds reconnect_delay{10};

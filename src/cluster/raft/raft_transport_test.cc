@@ -63,6 +63,14 @@ TEST_F(RaftTransportTest, MessagesOfAllGroupsArriveInOrder) {
   }
 }
 
+TEST_F(RaftTransportTest, FragmentIsReportedEvenIfItsFrameDeliversAMessage) {
+  StartBoth();
+  const size_t before = two_.receiver.WaitForMessages(kOne, 0).size();
+  one_.Send(2, {"small", std::string(100 << 10, 'x')});
+  two_.receiver.WaitForMessages(kOne, before + 2);
+  EXPECT_EQ(two_.receiver.fragment_count(), 2);
+}
+
 TEST_F(RaftTransportTest, BatchesMessagesWhileNetworkIsBlocked) {
   StartBoth();
   to_two_.Stall();

@@ -11,6 +11,10 @@ namespace {
 // Size limit for merging batches into one record. A single batch may exceed it.
 constexpr size_t kRecordBytes = 32 << 20;
 constexpr std::chrono::milliseconds kDiskFullRetry{100};
+// A stall fails writes that might still have succeeded, so these limits allow for a disk that
+// pauses for a while, and then writes 1 MB/s.
+constexpr std::chrono::seconds kLogStallTime{4};
+constexpr std::chrono::microseconds kLogStallTimePerByte{1};
 
 }  // namespace
 
@@ -44,7 +48,13 @@ LogWriter::~LogWriter() { Stop(); }
 void LogWriter::Submit(LogBatch batch, Done done) {
   MutexLock lock(mutex_);
   queue_.push_back({std::move(batch), std::move(done)});
+  if (stalled_at_ == TimePoint::max()) stalled_at_ = clock_->Now() + kLogStallTime;
   wake_.NotifyOne();
+}
+
+bool LogWriter::IsStalled() {
+  MutexLock lock(mutex_);
+  return !disk_full() && clock_->Now() > stalled_at_;
 }
 
 std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
@@ -56,6 +66,7 @@ std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
     taken.push_back(std::move(queue_.front()));
     queue_.pop_front();
   }
+  stalled_at_ = clock_->Now() + kLogStallTime + static_cast<int64_t>(bytes) * kLogStallTimePerByte;
   return taken;
 }
 
@@ -102,6 +113,8 @@ bool LogWriter::Poll() {
     return false;
   }
   for (const Write& write : writes) write.done(status);
+  MutexLock lock(mutex_);
+  if (queue_.empty()) stalled_at_ = TimePoint::max();
   return true;
 }
 
@@ -110,6 +123,7 @@ void LogWriter::Run() {
     std::deque<Write> writes;
     {
       MutexLock lock(mutex_);
+      if (queue_.empty()) stalled_at_ = TimePoint::max();
       while (queue_.empty() && !stopping_) wake_.Wait(mutex_);
       if (queue_.empty()) return;
       writes = TakeWritesForRecord();

@@ -37,6 +37,9 @@ class LogWriter {
   // Returns true if the last write failed because the disk was full.
   bool disk_full() const { return disk_full_.load(std::memory_order_relaxed); }
 
+  // Returns true if a write has been pending for seconds, although the disk is not full.
+  bool IsStalled();
+
   // Writes the queued batches, or fails them if the disk is full, then joins the thread.
   // Idempotent.
   void Stop();
@@ -62,6 +65,8 @@ class LogWriter {
   Mutex mutex_;
   CondVar wake_;
   std::deque<Write> queue_ ABSL_GUARDED_BY(mutex_);
+  // When the oldest pending write counts as stalled. The maximum while there is none.
+  TimePoint stalled_at_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::unique_ptr<Thread> thread_;
 };

@@ -2,7 +2,10 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <memory>
+#include <optional>
 #include <string>
+#include <vector>
 
 #include "consensus/testing/sim_fixture.h"
 
@@ -47,6 +50,117 @@ TEST_F(ClusterTest, LeaderWithStalledDiskTransfersLeadershipAndFailsRequests) {
   cluster.SetDurations(stalled, {});
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 3); }));
   EXPECT_FALSE(cluster.host(stalled).GetStatus(kGroup)->is_stalled);
+}
+
+TEST_F(ClusterTest, WritesFailEarlyWhileStalledDisksPreventAQuorum) {
+  // Both followers of three, the leader and one follower, the follower of two, and a sole voter.
+  struct Case {
+    int node_count;
+    std::vector<int> stalled;  // Offsets from the leader.
+  };
+  for (const Case& test : {Case{3, {1, 2}}, Case{3, {0, 1}}, Case{2, {1}}, Case{1, {0}}}) {
+    SCOPED_TRACE(fmt::format("{} nodes, first offset {}", test.node_count, test.stalled[0]));
+    SimCluster cluster(Nodes(test.node_count));
+    ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+    cluster.Run(milliseconds(100));
+    const int leader = cluster.LeaderOf(kGroup);
+    for (const int offset : test.stalled) {
+      cluster.SetDurations((leader - 1 + offset) % test.node_count + 1,
+                           {.log = SimCluster::kForever});
+    }
+    const auto propose = [&](const std::string& command) {
+      const auto status = std::make_shared<Status>();
+      cluster.host(leader).Propose(
+          kGroup, {{}, command}, cluster.clock().Now() + seconds(60),
+          [status](StatusOr<Applied> result) { *status = result.status(); });
+      cluster.RunUntil([&] { return !status->ok(); }, seconds(5));
+      return *status;
+    };
+    EXPECT_EQ(ReasonOf(propose("b")), Reason::kOutcomeUnknown);
+    const Status rejected = propose("c");
+    EXPECT_EQ(ReasonOf(rejected), Reason::kUnavailable);
+    EXPECT_THAT(std::string(rejected.message()), ::testing::HasSubstr("is stalled"));
+    EXPECT_TRUE(cluster.Read(leader, kGroup).has_value());
+
+    for (const int node : cluster.Nodes()) cluster.SetDurations(node, {});
+    cluster.Run(seconds(2));
+    ASSERT_TRUE(cluster.Write(kGroup, "d").has_value());
+    EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 3); }));
+    EXPECT_EQ(cluster.machine(leader, kGroup).CountOf("c"), 0);
+  }
+}
+
+TEST_F(ClusterTest, OneStalledFollowerFailsNoWrite) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  cluster.SetDurations(cluster.LeaderOf(kGroup) % 3 + 1, {.log = SimCluster::kForever});
+  ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
+  cluster.Run(seconds(6));
+  EXPECT_TRUE(cluster.Write(kGroup, "c").has_value());
+}
+
+// Under load, TCP retransmissions can silence a link for longer than the election timeout.
+TEST_F(ClusterTest, CongestedLeaderSurvivesAPauseButNotAPartition) {
+  for (const bool is_congested : {true, false}) {
+    SimCluster cluster(Nodes(3));
+    ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+    const int leader = cluster.LeaderOf(kGroup);
+    const NodeId leader_node(static_cast<uint64_t>(leader));
+    const Term term = cluster.host(leader).GetStatus(kGroup)->term;
+    cluster.Run(milliseconds(100));
+    for (const int node : cluster.Nodes()) {
+      if (!is_congested || node == leader) continue;
+      cluster.network().SendFragment(leader_node, NodeId(static_cast<uint64_t>(node)));
+    }
+    cluster.Run(milliseconds(60));
+    cluster.network().Isolate(leader_node, true);
+    cluster.Run(milliseconds(700));
+    cluster.network().Isolate(leader_node, false);
+    ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
+    cluster.Run(milliseconds(100));
+    EXPECT_EQ(cluster.host(leader).GetStatus(kGroup)->term == term, is_congested);
+    if (!is_congested) continue;
+    cluster.network().Isolate(leader_node, true);
+    EXPECT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != leader; }, seconds(2)));
+  }
+}
+
+TEST_F(ClusterTest, RestartedGroupIgnoresTheReadIndexOfAnEarlierRequest) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  cluster.Run(milliseconds(100));
+  const int leader = cluster.LeaderOf(kGroup);
+  const int follower = leader % 3 + 1;
+  const NodeId leader_node(static_cast<uint64_t>(leader));
+  const NodeId follower_node(static_cast<uint64_t>(follower));
+
+  // Delay the response to the follower's first read index request until after the next write.
+  cluster.network().Hold(follower_node, true);
+  cluster.host(follower).ReadIndex(kGroup, kNoDeadline, [](StatusOr<LogIndex>) {});
+  cluster.Run(milliseconds(20));
+  cluster.RestartGroup(follower, kGroup);
+  const auto written = cluster.Write(kGroup, "b");
+  ASSERT_TRUE(written.has_value());
+  // Held messages are released over several milliseconds. Each read sends a heartbeat, so one of
+  // them tells the follower its leader no later than the response arrives.
+  for (int i = 0; i < 10; ++i) {
+    cluster.host(leader).ReadIndex(kGroup, kNoDeadline, [](StatusOr<LogIndex>) {});
+    cluster.Run(milliseconds(1));
+  }
+  cluster.Run(milliseconds(10));
+
+  // The restarted group sends its own first request, which gets no response for now.
+  const auto read = std::make_shared<std::optional<StatusOr<LogIndex>>>();
+  cluster.network().Cut(follower_node, leader_node, true);
+  cluster.host(follower).ReadIndex(kGroup, kNoDeadline,
+                                   [read](StatusOr<LogIndex> index) { *read = std::move(index); });
+  cluster.network().Hold(follower_node, false);
+  cluster.Run(milliseconds(20));
+  EXPECT_FALSE(read->has_value());
+  cluster.network().Cut(follower_node, leader_node, false);
+  ASSERT_TRUE(cluster.RunUntil([&] { return read->has_value(); }));
+  ASSERT_TRUE((*read)->ok()) << (*read)->status();
+  EXPECT_GE((*read)->value(), written->index);
 }
 
 TEST_F(ClusterTest, LaggingFollowerRejectsReadsAndIsNotElected) {

@@ -87,6 +87,11 @@ void MemoryNetwork::SendSnapshot(NodeId from, NodeId to, SnapshotTransfer transf
           from, to, {std::move(transfer.message)}, transfer.dir, transfer.name, std::move(done)});
 }
 
+void MemoryNetwork::SendFragment(NodeId from, NodeId to) {
+  MutexLock lock(mutex_);
+  queue_.emplace(std::pair(DueTime(), next_packet_++), Packet{from, to, {}, "", "", {}});
+}
+
 bool MemoryNetwork::Pump() {
   std::vector<Packet> due;
   {

@@ -36,6 +36,9 @@ class MemoryNetwork {
   // Delivers all packets that are due. Returns false if there were none.
   bool Pump();
 
+  // Sends what a transport reports when part of a large message has arrived.
+  void SendFragment(NodeId from, NodeId to);
+
   // Partitions `node` from all other nodes.
   void Isolate(NodeId node, bool isolated);
   // Drops traffic from `from` to `to`, but not in the reverse direction.

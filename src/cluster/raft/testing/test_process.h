@@ -23,7 +23,7 @@ class RecordingReceiver final : public consensus::TransportReceiver {
  public:
   void OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages) override {
     MutexLock lock(mutex_);
-    if (!messages.empty()) ++call_count_;
+    ++(messages.empty() ? fragment_count_ : call_count_);
     for (auto& message : messages) messages_[from].push_back(std::move(message));
     changed_.NotifyAll();
   }
@@ -66,6 +66,10 @@ class RecordingReceiver final : public consensus::TransportReceiver {
     MutexLock lock(mutex_);
     return losses_[peer];
   }
+  int fragment_count() {
+    MutexLock lock(mutex_);
+    return fragment_count_;
+  }
   int call_count() {
     MutexLock lock(mutex_);
     return call_count_;
@@ -82,7 +86,8 @@ class RecordingReceiver final : public consensus::TransportReceiver {
  private:
   Mutex mutex_;
   CondVar changed_;
-  int call_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of non-empty OnMessages calls.
+  int fragment_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of empty OnMessages calls.
+  int call_count_ ABSL_GUARDED_BY(mutex_) = 0;      // Number of non-empty OnMessages calls.
   std::map<NodeId, std::vector<consensus::GroupMessage>> messages_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeId, int> losses_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::pair<NodeId, consensus::SnapshotTransfer>> snapshots_ ABSL_GUARDED_BY(mutex_);
