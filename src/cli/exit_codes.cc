@@ -8,9 +8,14 @@
 
 namespace vectron::cli {
 
+Status RejectedByCluster(const Status& cause) {
+  return absl::PermissionDeniedError(cause.message());
+}
+
 ExitCode ExitCodeOf(const Status& status) {
   if (status.ok()) return kExitOk;
   if (server::IsDataDirInUse(status)) return kExitDataDirInUse;
+  if (absl::IsPermissionDenied(status) && ReasonOf(status) == Reason::kNone) return kExitRejected;
   switch (ReasonOf(status)) {
     case Reason::kInvalidArgument:
     case Reason::kUnsupported:

@@ -11,7 +11,11 @@ enum ExitCode : int {
   kExitUsage = 2,         // invalid flag, variable, configuration file or input file
   kExitDataDirInUse = 3,  // another process has locked the data directory
   kExitBadData = 4,       // the data is corrupt or has an incompatible format
+  kExitRejected = 5,      // the cluster does not accept this node
 };
+
+// Returns an error with the message of `cause` and the exit code kExitRejected.
+Status RejectedByCluster(const Status& cause);
 
 // Maps the program's final status to its exit code.
 ExitCode ExitCodeOf(const Status& status);

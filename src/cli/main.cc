@@ -64,7 +64,9 @@ int Main(int argc, char** argv) {
   app.footer(
       "Exit codes:\n  0  success\n  1  runtime failure\n  2  invalid flag, setting or input file\n "
       " 3  the data directory is in use by another process\n  4  the data is corrupt or has an "
-      "incompatible format\n\nRun 'vectron COMMAND --help' for more information on a command.");
+      "incompatible format\n  5  the cluster rejects this node: it was removed, its data directory "
+      "is outdated, or its\n     version is incompatible\n\nRun 'vectron COMMAND --help' for more "
+      "information on a command.");
   int exit_code = kExitOk;
   AddServeCommand(&app, &exit_code);
   AddAdminCommand(&app, &exit_code);

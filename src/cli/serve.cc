@@ -124,6 +124,8 @@ StatusOr<bool> WaitJoined(server::Node* node, StopSignals* signals) {
   for (;;) {
     const Status status = node->PollJoin();
     if (status.ok()) return true;
+    // No data is open yet, so this is about the peer protocol.
+    if (ReasonOf(status) == Reason::kIncompatibleFormat) return RejectedByCluster(status);
     if (ReasonOf(status) != Reason::kUnavailable) return status;
     if (last_logged != status.message()) {
       last_logged = std::string(status.message());
@@ -145,7 +147,7 @@ StatusOr<bool> WaitStarted(server::Node* node, StopSignals* signals) {
     if (reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat) return status;
     // Placement permanently rejects this node, for example because its data directory mixes files
     // from two nodes.
-    if (reason == Reason::kInvalidArgument) return Corruption(std::string(status.message()));
+    if (reason == Reason::kInvalidArgument) return RejectedByCluster(status);
     if (SystemClock().Now() >= next_log) {
       VECTRON_LOG_INFO("still starting: {}", std::string(status.message()));
       next_log += kStartupLogPeriod;
@@ -163,7 +165,7 @@ StatusOr<int> WaitStopped(server::Node* node, const server::DataDir* dir, StopSi
   TimePoint next_log;
   for (;;) {
     const Status status = node->RunMaintenance();
-    if (!status.ok()) return Corruption(std::string(status.message()));  // as in WaitStarted
+    if (!status.ok()) return RejectedByCluster(status);
     const Status ready = node->UpdateReadiness();
     if (ready.ok() && !std::exchange(is_announced, true)) PrintReadyBanner(*node, dir);
     if (!ready.ok() && SystemClock().Now() >= next_log) {

@@ -419,6 +419,19 @@ TEST_F(GatewayReplicasTest, ErrorOfTheLeaderIsReportedInsteadOfARedirect) {
   EXPECT_THAT(std::string(report->status.message()), ::testing::HasSubstr("the disk is stalled"));
 }
 
+TEST_F(GatewayReplicasTest, CompactRetriesOnlyTheReplicaThatWasUnavailable) {
+  const ShardId shard = ShardOfZero();
+  cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "reconnecting")});
+  cluster_.Inject(shard, {Corruption("bad block")});
+  const auto report = Await<CompactReport>(
+      [&](auto done) { gateway_->CompactShard(kName, shard, {}, std::move(done)); });
+  ASSERT_TRUE(report.ok()) << report.status();
+  ASSERT_THAT(report->replicas, SizeIs(3));
+  EXPECT_TRUE(report->replicas[0].result.ok());
+  EXPECT_EQ(ReasonOf(report->replicas[1].result.status()), Reason::kCorruption);
+  EXPECT_TRUE(report->replicas[2].result.ok());
+}
+
 TEST_F(GatewayReplicasTest, VerifyComparesReplicasAtOneLogIndex) {
   const ShardId shard = ShardOfZero();
   ASSERT_TRUE(Write(UpsertPoints{{MakePoint(0, {1, 1})}})->status.ok());

@@ -8,11 +8,37 @@
 namespace vectron::gateway {
 namespace {
 
+// Lets a replica that has just restarted be compacted while this node is still reconnecting to it.
+constexpr std::chrono::seconds kCompactRetryTime{3};
+constexpr std::chrono::milliseconds kReplicaRetryDelay{100};
+
+// Sends `request` to the replica on `node`, and repeats it on retryable errors until `retry_until`.
+template <typename Request, typename Response, typename Done>
+void CallReplica(Core& core, NodeId node,
+                 void (cluster::WorkerApi::*method)(Request, Callback<Response>),
+                 const Request& request, Deadline retry_until, const Done& done) {
+  cluster::WorkerApi* const worker = core.options().find_worker(node);
+  if (worker == nullptr) {
+    return done(MakeError(Reason::kUnavailable, fmt::format("unknown node {}", node.value())));
+  }
+  (worker->*method)(request,
+                    [&core, node, method, request, retry_until, done](StatusOr<Response> response) {
+                      const TimePoint when = core.clock().Now() + kReplicaRetryDelay;
+                      const RetryAction action =
+                          ClassifyError(response.status(), /*is_write=*/false, /*replica_count=*/1);
+                      if (action != RetryAction::kRetry || when >= retry_until)
+                        return done(std::move(response));
+                      core.timers().RunAt(when, [&core, node, method, request, retry_until, done] {
+                        CallReplica(core, node, method, request, retry_until, done);
+                      });
+                    });
+}
+
 // Sends `request` to all replicas, and calls `done` with a Report of their responses.
 template <typename Report, typename Request, typename Response, typename Done>
 void CallAllReplicas(Core& core, std::vector<cluster::ShardReplica> replicas,
                      void (cluster::WorkerApi::*method)(Request, Callback<Response>),
-                     const Request& request, Done done) {
+                     const Request& request, Deadline retry_until, Done done) {
   struct Pending {
     Pending(size_t initial_count, Done callback)
         : count(initial_count), done(std::move(callback)) {}
@@ -28,12 +54,7 @@ void CallAllReplicas(Core& core, std::vector<cluster::ShardReplica> replicas,
       pending->report.replicas[i] = {replica, std::move(response)};
       if (--pending->count == 0) pending->done(std::move(pending->report));
     };
-    const NodeId node = replicas[i].node;
-    if (cluster::WorkerApi* const worker = core.options().find_worker(node)) {
-      (worker->*method)(request, respond);
-    } else {
-      respond(MakeError(Reason::kUnavailable, fmt::format("unknown node {}", node.value())));
-    }
+    CallReplica(core, replicas[i].node, method, request, retry_until, respond);
   }
 }
 
@@ -102,7 +123,8 @@ void MarkOperation::Finish(Core& core, const std::vector<Part<MarkOperation>*>& 
   const LogIndex mark = part.outcome->index;
   if (auto* verified = std::get_if<Reply<VerifyReport>>(&reply_)) {
     return CallAllReplicas<VerifyReport>(core, part.shard->replicas, &cluster::WorkerApi::Verify,
-                                         {part.Route(), read, mark}, std::move(*verified));
+                                         {part.Route(), read, mark}, /*retry_until=*/Deadline(),
+                                         std::move(*verified));
   }
   auto compacted =
       [&core, shard = shard_, end = end_,
@@ -118,8 +140,9 @@ void MarkOperation::Finish(Core& core, const std::vector<Part<MarkOperation>*>& 
               reply(std::move(report));
             });
       };
-  CallAllReplicas<CompactReport>(core, part.shard->replicas, &cluster::WorkerApi::Compact,
-                                 {part.Route(), read, mark}, std::move(compacted));
+  CallAllReplicas<CompactReport>(
+      core, part.shard->replicas, &cluster::WorkerApi::Compact, {part.Route(), read, mark},
+      std::min(end_, core.clock().Now() + kCompactRetryTime), std::move(compacted));
 }
 
 }  // namespace vectron::gateway

@@ -600,11 +600,15 @@ void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkRe
       });
 }
 
+// A request that follows a mark has a deadline that is sized for reading the whole shard. A replica
+// that is cut off from its leader, and so never applies the mark, should fail sooner.
+Deadline RequestHandler::CatchUpDeadline(const cluster::ReadOptions& read) const {
+  constexpr std::chrono::seconds kCatchUpTimeout{30};
+  return std::min(read.deadline, environment_.clock->Now() + kCatchUpTimeout);
+}
+
 void RequestHandler::Compact(cluster::CompactRequest request,
                              Callback<cluster::CompactResult> done) {
-  // The request's deadline is sized for a long compaction. A partitioned replica should fail
-  // sooner.
-  constexpr std::chrono::seconds kCatchUpTimeout{30};
   RequestTracker::Ticket entered = environment_.tracker->Enter();
   const bool is_open = static_cast<bool>(entered);
   auto finish = Counted(Operation::kCompact, std::move(entered), std::move(done));
@@ -612,8 +616,7 @@ void RequestHandler::Compact(cluster::CompactRequest request,
   const StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
   environment_.host->WaitApplied(
-      (*hosted)->group(), request.mark,
-      std::min(request.read.deadline, environment_.clock->Now() + kCatchUpTimeout),
+      (*hosted)->group(), request.mark, CatchUpDeadline(request.read),
       [self = shared_from_this(), request,
        finish = std::move(finish)](const StatusOr<LogIndex>& applied) mutable {
         if (!applied.ok())
@@ -633,7 +636,7 @@ void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::Co
   auto call = std::make_shared<VerifyCall>(
       VerifyCall{request, *std::move(hosted), Responder(std::move(finish))});
   environment_.host->WaitApplied(
-      group, request.mark, request.read.deadline,
+      group, request.mark, CatchUpDeadline(request.read),
       [self = shared_from_this(), call](const StatusOr<LogIndex>& applied) {
         if (!applied.ok()) {
           return call->responder(

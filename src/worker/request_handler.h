@@ -120,6 +120,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
 
   // Runs a verification. Called on a background thread.
   StatusOr<cluster::ContentHash> VerifyNow(const VerifyCall& call) const;
+  Deadline CatchUpDeadline(const cluster::ReadOptions& read) const;
 
   const Limits limits_;
   const Environment environment_;

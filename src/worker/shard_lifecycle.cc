@@ -31,6 +31,10 @@ std::string NameOf(const ReplicaKey& key) {
 
 }  // namespace
 
+bool ShardLifecycle::Entry::HasFailed() const {
+  return !failure.ok() && (IsPermanent(failure) || failure_count >= kFailuresBeforeReport);
+}
+
 ShardLifecycle::ShardLifecycle(Options options, const Environment& environment)
     : options_(std::move(options)),
       environment_(environment),
@@ -83,9 +87,6 @@ bool ShardLifecycle::HasResumed() const {
 }
 
 void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
-  is_alone_ = std::none_of(map.nodes.begin(), map.nodes.end(), [&](const cluster::NodeInfo& info) {
-    return info.node != options_.node && info.state != cluster::NodeState::kRemoved;
-  });
   for (const auto& [name, collection] : map.collections) {
     auto config = std::make_shared<const CollectionConfig>(collection.config);
     auto index_filter =
@@ -462,9 +463,11 @@ Status ShardLifecycle::CheckAllServing(bool ignore_stuck) const {
   for (const auto& [key, entry] : entries_) {
     if (!entry.desired.has_value() || entry.state == State::kServing) continue;
     if (!entry.failure.ok()) {
-      const bool may_ignore = !is_alone_ || ReasonOf(entry.failure) == Reason::kDiskFull;
-      if (ignore_stuck && may_ignore) continue;
-      return Annotate(entry.failure, fmt::format("shard {} cannot serve", key.shard.value()));
+      const Status error =
+          Annotate(entry.failure, fmt::format("shard {} cannot serve", key.shard.value()));
+      if (!ignore_stuck) return error;
+      if (entry.HasFailed() || ReasonOf(error) == Reason::kDiskFull) continue;
+      return MakeError(Reason::kUnavailable, std::string(error.message()));
     }
     if (!entry.exists && entry.desired->state == cluster::ReplicaState::kLeaving) continue;
     return MakeError(Reason::kUnavailable,
@@ -477,9 +480,7 @@ std::vector<ShardLifecycle::Failure> ShardLifecycle::Failures() const {
   MutexLock lock(mutex_);
   std::vector<Failure> failures;
   for (const auto& [key, entry] : entries_) {
-    if (entry.failure.ok() || !entry.desired.has_value()) continue;
-    if (!IsPermanent(entry.failure) && entry.failure_count < kFailuresBeforeReport) continue;
-    failures.push_back({key, entry.failure});
+    if (entry.HasFailed() && entry.desired.has_value()) failures.push_back({key, entry.failure});
   }
   return failures;
 }

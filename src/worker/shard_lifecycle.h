@@ -80,8 +80,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   Status NotServingError(ShardId shard) const;
   // Returns OK if all replicas that the map assigns to this node are in the table.
   Status Ready() const;
-  // Like Ready, but ignores replicas that waiting will not fix: those that need disk space and,
-  // unless this is the only node, those that have failed.
+  // Like Ready, but ignores replicas that waiting will not fix: those that need disk space, and
+  // those in Failures. The error is always UNAVAILABLE.
   Status Settled() const;
 
   // A replica that cannot serve. Transient failures are reported only after several attempts.
@@ -129,6 +129,9 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     ReplicaId successor;  // The replica that takes over its data, or 0.
     Status failure;
     int failure_count = 0;  // Failures since it last opened successfully.
+
+    // Whether the replica has failed permanently, or too often for another retry to be promising.
+    bool HasFailed() const;
   };
   using Entries = std::map<ReplicaKey, Entry>;
 
@@ -175,8 +178,6 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   uint64_t map_version_ ABSL_GUARDED_BY(mutex_) = 0;
   bool has_resumed_ ABSL_GUARDED_BY(mutex_) = false;
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);  // From the cluster map.
-  // True if this is the cluster's only node, so lost replicas cannot be replaced.
-  bool is_alone_ ABSL_GUARDED_BY(mutex_) = true;
   std::vector<cluster::Tombstone> tombstones_
       ABSL_GUARDED_BY(mutex_);  // This node's tombstones only.
   Entries entries_ ABSL_GUARDED_BY(mutex_);

@@ -309,9 +309,7 @@ TEST_F(ShardLifecycleTest, MemberWithoutLocalDataIsNotRecreated) {
   ASSERT_TRUE(WaitUntil([&] { return ReasonOf(worker_->Ready()) == Reason::kCorruption; }));
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
   EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
-  // A single node reports the failure. In a larger cluster, the node serves its other shards.
-  EXPECT_EQ(ReasonOf(worker_->Settled()), Reason::kCorruption);
-  placement_.SetNodes({kNode, NodeId(2)});
+  // The node can still serve its other shards.
   ASSERT_TRUE(WaitUntil([&] { return worker_->Settled().ok(); })) << worker_->Settled();
 }
 

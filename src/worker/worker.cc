@@ -215,7 +215,9 @@ Status WorkerImpl::Settled() const {
   for (const HostedShardPtr& hosted : table_.All()) {
     // The shard is either served by other replicas or needs more than this node to recover.
     if (hosted->info.replicas.size() > 1) continue;
-    VECTRON_RETURN_IF_ERROR(Check(*hosted));
+    // A group that has stopped is soon removed from the table, and then ignored.
+    const Status serving = Check(*hosted);
+    if (!serving.ok()) return MakeError(Reason::kUnavailable, std::string(serving.message()));
   }
   return OkStatus();
 }

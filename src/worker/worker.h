@@ -120,10 +120,9 @@ class Worker : public cluster::WorkerApi {
   // Like Ready, but ignores conditions that this node cannot resolve alone:
   // - replicas waiting for disk space, which other shards may have to free
   // - missing leaders of shards that also have replicas on other nodes
-  // - corrupt replicas in a multi-node cluster, which placement replaces
+  // - replicas that are corrupt or repeatedly fail to open
   //
-  // In a single-node cluster, CORRUPTION and INCOMPATIBLE_FORMAT mean that a shard will never
-  // serve.
+  // Returns the error of Membership, or UNAVAILABLE.
   virtual Status Settled() const = 0;
 
   // Rejects new requests with SHUTTING_DOWN, waits until `deadline` for requests in flight, makes

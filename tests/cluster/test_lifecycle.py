@@ -65,10 +65,10 @@ def test_a_decommissioned_node_returns_only_with_rejoin(cluster, make_collection
     leaving = cluster.nodes[2]
     cluster.add()
     first.client("admin", "decommission", "--node", old_id, timeout_s=120)
-    assert leaving.wait_exit() == 4
+    assert leaving.wait_exit() == 5
     cluster.wait_healthy()
     leaving.spawn()
-    assert leaving.wait_exit() == 4
+    assert leaving.wait_exit() == 5
     leaving.args.append("--rejoin")
     leaving.start()
     assert node_id(leaving) != old_id

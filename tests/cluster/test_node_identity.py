@@ -148,7 +148,7 @@ def test_outdated_copy_of_a_data_directory_is_rejected(cluster, make_collection,
     shutil.copytree(tmp_path / "copy", victim.data_dir)
     for _ in range(2):
         victim.spawn()
-        assert victim.wait_exit() == 4
+        assert victim.wait_exit() == 5
         assert "older copy of the data directory of node" in victim.log_tail()
     victim.wipe()
     victim.start()
@@ -168,7 +168,7 @@ def test_node_removed_while_paused_exits(cluster):
         assert time.monotonic() < deadline
         time.sleep(0.5)
     victim.resume()
-    assert victim.wait_exit(30) == 4
+    assert victim.wait_exit(30) == 5
     assert "was permanently removed from this cluster" in victim.log_tail()
 
 
@@ -220,6 +220,6 @@ def test_incompatible_peer_protocol_is_rejected(run, tmp_path, protocol):
         )
     finally:
         server.stop(None)
-    assert rejected.returncode != 0
+    assert rejected.returncode == 5
     assert f"vectron 9.8.7 with peer protocol {protocol}" in rejected.stderr, rejected.stderr
     assert "this node runs vectron " in rejected.stderr

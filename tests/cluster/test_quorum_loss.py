@@ -85,6 +85,9 @@ def test_last_surviving_node_reports_the_lost_quorum(cluster, make_collection):
     status = survivor.admin("status")
     assert sorted(node["alive"] for node in status["workers"]) == [False, False, True]
     assert all(shard["condition"] == "no leader" for shard in status["shards"])
+    assert survivor.client("admin", "status", "--check", check=False).returncode == 1
+    gauges = {"vectron_raft_shards_without_leader 2", "vectron_raft_replicas_unreachable 4"}
+    wait_for(lambda: gauges <= set(survivor.http("GET", "/metrics")[1].splitlines()))
 
     # After a restart the node stays unready and reports why.
     survivor.kill9()

@@ -6,12 +6,18 @@ tests:
       - {series: 'vectron_placement_leader{job="vectron",instance="a"}', values: 1x9 0x10}
       - {series: 'vectron_placement_leader{job="vectron",instance="b"}', values: 0x9 1x10}
       - {series: 'vectron_gateway_requests_total{job="vectron",reason="INVALID_ARGUMENT"}', values: 0+9x20}
+      # While placement has a leader, its view overrides that of a partitioned node.
+      - {series: 'vectron_raft_shards_without_leader{job="vectron",instance="c"}', values: 1x20}
     promql_expr_test:
       - {expr: "count_over_time(ALERTS[20m])", eval_time: 20m, exp_samples: []}
   - name: an outage raises alerts
     interval: 1m
     input_series:
       - {series: 'vectron_placement_leader{job="vectron"}', values: 0x20}
+      - {series: 'vectron_placement_shards_without_leader{job="vectron"}', values: 0x20}
+      - {series: 'vectron_raft_shards_without_leader{job="vectron"}', values: 2x20}
+      - {series: 'vectron_raft_replicas_unreachable{job="vectron"}', values: 4x20}
+      - {series: 'vectron_raft_replica_lag_seconds{job="vectron"}', values: 0+60x20}
       - {series: 'vectron_ready{job="vectron"}', values: 0x20}
       - {series: 'vectron_gateway_requests_total{job="vectron",reason="OK"}', values: 0+90x20}
       - {series: 'vectron_gateway_requests_total{job="vectron",reason="UNAVAILABLE"}', values: 0+9x20}
@@ -22,3 +28,6 @@ tests:
           - {labels: '{alertname="VectronNoPlacementLeader"}', value: 1}
           - {labels: '{alertname="VectronNodeNotReady"}', value: 1}
           - {labels: '{alertname="VectronRequestsFailing"}', value: 1}
+          - {labels: '{alertname="VectronShardWithoutLeader"}', value: 1}
+          - {labels: '{alertname="VectronReplicasMissing"}', value: 1}
+          - {labels: '{alertname="VectronReplicaLagging"}', value: 1}

@@ -161,6 +161,12 @@ def assert_startup_fails(server, *parts):
         assert part in output, output
 
 
+def assert_shard_fails(server, *parts):
+    """Starts the server, and asserts that queries fail with an error that contains `parts`."""
+    code, body = server.start().http("POST", f"/collections/{COLLECTION}/points/count", {})
+    assert code == 500 and all(part in body["status"]["error"] for part in parts), body
+
+
 def test_corrupt_log_prevents_startup(server, vectors, tmp_path):
     ingest(server, vectors, tmp_path / "acks", "--create", "--rows", 3000, "--batch", 100)
     server.kill9()
@@ -169,12 +175,30 @@ def test_corrupt_log_prevents_startup(server, vectors, tmp_path):
     assert_startup_fails(server, str(server.data_dir / "raft"))
 
 
-def test_truncated_store_file_prevents_startup(server, vectors, tmp_path):
+def test_truncated_store_file_fails_only_its_collection(server, vectors, tmp_path):
     ingest(server, vectors, tmp_path / "acks", "--create", "--wait-indexed")
+    settings = {"vectors": {"size": 2, "distance": "Dot"}}
+    points = {"points": [{"id": 1, "vector": [1, 2]}]}
+    assert server.http("PUT", "/collections/other", settings)[0] == 200
+    assert server.client("admin", "status", "--check", check=False).returncode == 0
     assert server.stop() == 0
     table = largest(server.data_dir / "shards", "*.sst", "*.blob")
     os.truncate(table, table.stat().st_size - 1)
-    assert_startup_fails(server, str(table))
+    assert_shard_fails(server, str(table))
+    assert server.http("PUT", "/collections/other/points", points)[0] == 200
+    assert server.http("GET", "/collections/other/points/1")[0] == 200
+    assert server.client("admin", "status", check=False).returncode == 0
+    checked = server.client("admin", "status", "--check", check=False)
+    assert checked.returncode == 1 and f"of '{COLLECTION}'" in checked.stderr, checked.stderr
+
+    code, body = server.http("DELETE", f"/collections/{COLLECTION}")
+    assert code == 200 and body["result"] is True, body
+    deadline = time.monotonic() + 30
+    while table.exists():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+    assert server.http("PUT", f"/collections/{COLLECTION}", settings)[0] == 200
+    assert server.http("PUT", f"/collections/{COLLECTION}/points", points)[0] == 200
 
 
 def test_store_corruption_found_after_startup_fails_the_shard(server, vectors, tmp_path):
@@ -210,7 +234,8 @@ def test_store_corruption_found_after_startup_fails_the_shard(server, vectors, t
     assert "cannot serve" in status and str(table) in status, status
     server.kill9()
     # From now on, startup verifies all files until they are intact again.
-    assert_startup_fails(server, str(table), "offset")
+    assert_shard_fails(server, str(table), "offset")
+    assert server.stop() == 0
     flip_bytes(table, table.stat().st_size // 2)
     server.start()
     assert server.http("POST", f"/collections/{COLLECTION}/points/query", query)[0] == 200

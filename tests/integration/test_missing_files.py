@@ -1,4 +1,4 @@
-"""Startup fails with exit code 4 and names the path when a required file is missing.
+"""A missing file fails its shard, or the startup if it belongs to no shard. The error names it.
 
 Files left half created or half deleted by a crash must not prevent startup.
 """
@@ -67,7 +67,7 @@ CASES = {
 
 @pytest.mark.parametrize("stop", ["stop", "kill9"])
 @pytest.mark.parametrize("case", CASES)
-def test_missing_file_prevents_startup(server, case, stop):
+def test_missing_file_is_reported(server, case, stop):
     fill(server)
     # A clean shutdown flushes the store, so it has table files even in the kill9 case.
     assert server.stop() == 0
@@ -78,7 +78,12 @@ def test_missing_file_prevents_startup(server, case, stop):
     if path.parent.name == "shards":  # unexpected entries in shards/ are an error too
         moved = server.data_dir.with_name("aside")
     shutil.move(path, moved)
-    for _ in range(2):  # a failed startup changes nothing
+    for _ in range(2):  # the failure changes nothing
+        if path.is_relative_to(server.data_dir / "shards"):
+            code, body = server.start().http("POST", "/collections/c/points/count", {})
+            assert code == 500 and str(reported) in body["status"]["error"], body
+            assert server.stop() == 0
+            continue
         before = len(server.log())
         server.spawn()
         assert server.wait_exit(30) == 4, server.log()[before:]

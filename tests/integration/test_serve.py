@@ -184,9 +184,9 @@ def test_shards_of_another_cluster_are_rejected_and_left_untouched(server, make_
     shutil.move(shards, backup)
     shutil.copytree(other.data_dir / "shards", shards)
     files = sorted(path.name for path in shards.rglob("*"))
-    server.spawn()
-    assert server.wait_exit(30) == 4
-    assert "belongs to cluster" in server.log()
+    code, body = server.start().http("POST", "/collections/c/points/count", {})
+    assert code == 500 and "belongs to cluster" in body["status"]["error"], body
+    assert server.stop() == 0
     assert sorted(path.name for path in shards.rglob("*")) == files
     shutil.rmtree(shards)
     shutil.move(backup, shards)

@@ -24,22 +24,32 @@ groups:
         annotations:
           summary: "The placement group has no leader. Re-replication and metadata changes are blocked."
           runbook: docs/operations/runbooks/07-placement-lost-quorum.md
+      # Without a placement leader, the next three alerts fall back to the nodes' own views.
       - alert: VectronShardWithoutLeader
-        expr: max by (namespace, job) (vectron_placement_shards_without_leader{job="vectron"}) > 0
+        expr: |
+          max by (namespace, job) (vectron_placement_shards_without_leader{job="vectron"}) > 0
+          or (max by (namespace, job) (vectron_raft_shards_without_leader{job="vectron"}) > 0
+            unless on (namespace, job) vectron_placement_leader{job="vectron"} == 1)
         for: 30s
         labels: {severity: critical}
         annotations:
           summary: "{{ $value }} shards have no leader and cannot serve writes or linearizable reads."
           runbook: docs/operations/runbooks/06-shard-lost-quorum.md
       - alert: VectronReplicasMissing
-        expr: max by (namespace, job) (vectron_placement_replicas_missing{job="vectron"}) > 0
+        expr: |
+          max by (namespace, job) (vectron_placement_replicas_missing{job="vectron"}) > 0
+          or (max by (namespace, job) (vectron_raft_replicas_unreachable{job="vectron"}) > 0
+            unless on (namespace, job) vectron_placement_leader{job="vectron"} == 1)
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $value }} shard replicas are missing or unreachable."
           runbook: docs/operations/runbooks/01-node-down.md
       - alert: VectronReplicaLagging
-        expr: max by (namespace, job) (vectron_placement_replica_lag_seconds{job="vectron"}) > 30
+        expr: |
+          max by (namespace, job) (vectron_placement_replica_lag_seconds{job="vectron"}) > 30
+          or (max by (namespace, job) (vectron_raft_replica_lag_seconds{job="vectron"}) > 30
+            unless on (namespace, job) vectron_placement_leader{job="vectron"} == 1)
         for: 5m
         labels: {severity: warning}
         annotations:

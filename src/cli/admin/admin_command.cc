@@ -35,6 +35,7 @@ struct Arguments {
   uint64_t from = 0;
   uint64_t to = 0;
   uint32_t factor = 0;
+  bool check = false;
   bool no_wait = false;
   bool accept_data_loss = false;
   DecommissionOptions decommission;
@@ -44,7 +45,7 @@ Status RunStatus(const Arguments& arguments) {
   Client client(arguments.options.server);
   VECTRON_ASSIGN_OR_RETURN(const auto status, FetchStatus(arguments.options, &client));
   fmt::print("{}", arguments.options.json ? StatusJson(status) : StatusText(status));
-  return OkStatus();
+  return arguments.check ? CheckHealthy(status) : OkStatus();
 }
 
 Status RunReady(const Arguments& arguments) {
@@ -337,7 +338,10 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
       "terminal.\nInterrupting a command does not cancel its operation, and repeating a command is "
       "safe.");
   Commands commands(admin, exit_code);
-  commands.Add("status", "Show unhealthy shards, all nodes and the placement group", RunStatus);
+  const auto [status, shown] =
+      commands.Add("status", "Show unhealthy shards, all nodes and the placement group", RunStatus);
+  status->add_flag("--check", shown->check,
+                   "exit with code 1 unless the placement group and all shards are healthy");
   commands.Add("ready",
                "Exit with code 0 if the node is ready; intended for container health checks",
                RunReady);

@@ -306,6 +306,19 @@ std::string StatusJson(const v1::ClusterStatusResponse& status) {
   return json.Finish();
 }
 
+Status CheckHealthy(const v1::ClusterStatusResponse& status) {
+  if (!status.placement_error().empty()) {
+    return MakeError(Reason::kUnavailable, status.placement_error());
+  }
+  for (const v1::GroupStatus& group : status.groups()) {
+    const Health health = HealthOf(group);
+    if (health.condition == Condition::kHealthy) continue;
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("{} is not healthy: {}", NameOf(group), health.text));
+  }
+  return OkStatus();
+}
+
 StatusOr<std::string> ShardsText(const v1::ClusterStatusResponse& status,
                                  const std::string& collection) {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<Entry> shards, FindShards(status, collection));

@@ -13,6 +13,9 @@ namespace vectron::cli {
 std::string StatusText(const v1::ClusterStatusResponse& status);
 std::string StatusJson(const v1::ClusterStatusResponse& status);
 
+// Returns UNAVAILABLE, naming one problem, unless the placement group and all shards are healthy.
+Status CheckHealthy(const v1::ClusterStatusResponse& status);
+
 // Lists every replica of every shard, unhealthy shards first. A non-empty `collection` restricts
 // the list to that collection. Errors: COLLECTION_NOT_FOUND.
 StatusOr<std::string> ShardsText(const v1::ClusterStatusResponse& status,

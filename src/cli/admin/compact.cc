@@ -5,7 +5,6 @@
 #include <algorithm>
 #include <map>
 
-#include "base/clock.h"
 #include "cli/admin/status_line.h"
 #include "cli/json_writer.h"
 #include "cli/table.h"
@@ -36,21 +35,6 @@ v1::CompactShardResponse CompactShard(const AdminOptions& options, const v1::Gro
     failed->set_failure(status.ToString(absl::StatusToStringMode::kWithNoExtraData));
   }
   return response;
-}
-
-// Retries once, because the gateway may still be reconnecting to a node that has just restarted.
-v1::CompactShardResponse CompactShardWithRetry(const AdminOptions& options,
-                                               const v1::GroupStatus& shard, Client* client) {
-  constexpr std::chrono::seconds kReconnectTime{2};
-  v1::CompactShardResponse response = CompactShard(options, shard, client);
-  const auto is_unavailable = [](const auto& replica) {
-    return replica.failure().starts_with("UNAVAILABLE");
-  };
-  if (std::none_of(response.replicas().begin(), response.replicas().end(), is_unavailable)) {
-    return response;
-  }
-  SleepUntil(SystemClock().Now() + kReconnectTime);
-  return CompactShard(options, shard, client);
 }
 
 // Returns the collection that `name` refers to, resolving it if it is an alias.
@@ -118,8 +102,7 @@ Status CompactCollection(const AdminOptions& options, const std::string& collect
     if (name.empty() || group.collection() != name) continue;
     StatusLine line;
     line.Show(fmt::format("compacting shard {} ({} done)", group.shard_id(), outcomes.size()));
-    const auto& response = outcomes[group.shard_id()] =
-        CompactShardWithRetry(options, group, &client);
+    const auto& response = outcomes[group.shard_id()] = CompactShard(options, group, &client);
     for (const auto& replica : response.replicas()) {
       if (replica.failure().empty()) continue;
       failures += fmt::format("\n  shard {} on node {}: {}", group.shard_id(), replica.node_id(),

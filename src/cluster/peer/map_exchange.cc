@@ -23,16 +23,16 @@ MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
     auto channel = channels_.To(address, {.is_member = true});
     if (channel.ok()) seeds_.push_back(*std::move(channel));
   }
-  AddCall<uint64_t, ClusterMapPtr>("GetNewer", [this](ValueCall<uint64_t, ClusterMapPtr>* call,
-                                                      uint64_t known_version) {
-    const ClusterMapPtr map = placement_.Map();
-    // The id in the map would not distinguish a copy of the cluster from the original.
-    const bool is_foreign = call->cluster_id() != channels_.identity().Self().cluster_id;
-    if (map == nullptr || map->version <= known_version || is_foreign) {
-      return call->Finish(MakeError(Reason::kUnavailable, "this node has no newer map"));
-    }
-    call->Finish(map);
-  });
+  AddCall<uint64_t, ClusterMapPtr>(
+      "GetNewer", [this](ValueCall<uint64_t, ClusterMapPtr>* call, uint64_t known_version) {
+        const ClusterMapPtr map = placement_.Map();
+        // The id in the map would not distinguish a copy of the cluster from the original.
+        const bool is_foreign = call->cluster_id() != channels_.identity().Self().cluster_id;
+        if (map == nullptr || map->version <= known_version || is_foreign) {
+          return call->Finish(MakeError(Reason::kUnavailable, "this node has no newer map"));
+        }
+        call->Finish(map);
+      });
 }
 
 ClusterMapPtr MapExchange::Poll() {

@@ -112,8 +112,17 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     done(result);
   }
 
-  void Compact(cluster::CompactRequest, Callback<cluster::CompactResult> done) override {
-    done(cluster::CompactResult());
+  void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done) override {
+    StatusOr<cluster::CompactResult> result = cluster::CompactResult();
+    {
+      MutexLock lock(cluster_.mutex_);
+      std::deque<Fault>& faults = cluster_.shards_.at(request.route.shard).faults;
+      if (!faults.empty()) {
+        result = faults.front().status;
+        faults.pop_front();
+      }
+    }
+    done(std::move(result));
   }
 
   // A frozen replica does not wait for the mark, so it reports a different hash.

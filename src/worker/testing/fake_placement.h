@@ -44,13 +44,6 @@ class FakePlacement : public cluster::PlacementApi {
     });
   }
 
-  void SetNodes(const std::vector<NodeId>& nodes) {
-    Change([&](cluster::ClusterMap* map) {
-      map->nodes.clear();
-      for (const NodeId node : nodes) map->nodes.emplace_back().node = node;
-    });
-  }
-
   // These change the shard's desired members and increment its conf_version.
   void AddReplica(ShardId shard, ReplicaId replica, NodeId node) {
     ChangeMembers(shard, [&](std::vector<cluster::ShardReplica>* replicas) {
