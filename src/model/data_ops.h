@@ -137,11 +137,13 @@ struct ExampleScoring {
     // The sum over all pairs of x / (1 - x), where x = min(0, s(positive) - s(negative)). All
     // points on the positive side of every pair have the same score.
     kContext = 4,
+    kWeightedSum = 5,  // The sum of weight * s over the positives. There are no negatives.
   };
   Kind kind = Kind::kBestScore;
   std::vector<QueryVector> positives;
   // For kDiscover and kContext, paired with `positives` by position.
   std::vector<QueryVector> negatives;
+  std::vector<float> weights = {};  // kWeightedSum only: one per positive, of any sign.
 };
 
 struct SearchQuery {

@@ -302,6 +302,14 @@ Status ValidateExamples(const VectorConfig& config, const ExampleScoring& exampl
   if (is_paired && examples.positives.size() != examples.negatives.size()) {
     return InvalidArgument("every pair needs a positive and a negative example");
   }
+  if (examples.kind == ExampleScoring::Kind::kWeightedSum) {
+    const std::vector<float>& weights = examples.weights;
+    const auto is_finite = [](float weight) { return std::isfinite(weight); };
+    if (!examples.negatives.empty() || weights.size() != count ||
+        !std::all_of(weights.begin(), weights.end(), is_finite)) {
+      return InvalidArgument("every example needs a finite weight");
+    }
+  }
   for (const auto* list : {&examples.positives, &examples.negatives}) {
     for (const QueryVector& example : *list) {
       const Status status = ValidateValues(config, example.values, example.indices);

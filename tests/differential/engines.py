@@ -7,17 +7,28 @@ import qdrant_edge as edge
 
 DIMENSION = 4
 METRICS = ("Cosine", "Dot", "Euclid", "Manhattan")  # also the names of the dense vectors
+MULTIVECTORS = {"multi" + metric: metric for metric in METRICS}
+SPARSE = ("sparse", "idf")
+VECTORS = (*METRICS, *MULTIVECTORS, *SPARSE)
+SPARSE_DIMENSION = 12
+# The embedded engine has no MMR over sparse vectors, so it reranks by this dense copy of "sparse".
+DENSE_COPY = "sparse_as_dense"
 
 
 class Vectron:
     def __init__(self, server, indexes, shard_count=1):
         self._server = server
         self._path = f"/collections/{uuid.uuid4().hex}"
+        dense = {name: {"size": DIMENSION, "distance": name} for name in METRICS}
+        multi = {
+            name: dense[metric] | {"multivector_config": {"comparator": "max_sim"}}
+            for name, metric in MULTIVECTORS.items()
+        }
         self._call(
             "",
             {
-                "vectors": {name: {"size": DIMENSION, "distance": name} for name in METRICS},
-                "sparse_vectors": {"sparse": {}},
+                "vectors": dense | multi,
+                "sparse_vectors": {"sparse": {}, "idf": {"modifier": "idf"}},
                 "shard_number": shard_count,
             },
             "PUT",
@@ -62,15 +73,22 @@ class Vectron:
 
 class Qdrant:
     def __init__(self, directory, indexes):
+        def params(metric, **options):
+            return edge.EdgeVectorParams(DIMENSION, getattr(edge.Distance, metric), **options)
+
+        max_sim = edge.MultiVectorConfig(edge.MultiVectorComparator.MaxSim)
+        dense = {name: params(name) for name in METRICS}
+        dense[DENSE_COPY] = edge.EdgeVectorParams(SPARSE_DIMENSION, edge.Distance.Dot)
+        multi = {
+            name: params(metric, multivector_config=max_sim)
+            for name, metric in MULTIVECTORS.items()
+        }
+        sparse = {
+            "sparse": edge.EdgeSparseVectorParams(),
+            "idf": edge.EdgeSparseVectorParams(modifier=edge.Modifier.Idf),
+        }
         self._shard = edge.EdgeShard.create(
-            str(directory),
-            edge.EdgeConfig(
-                vectors={
-                    name: edge.EdgeVectorParams(DIMENSION, getattr(edge.Distance, name))
-                    for name in METRICS
-                },
-                sparse_vectors={"sparse": edge.EdgeSparseVectorParams()},
-            ),
+            str(directory), edge.EdgeConfig(vectors=dense | multi, sparse_vectors=sparse)
         )
         for field, schema in indexes.items():
             self._shard.update(edge.UpdateOperation.create_field_index(field, _schema(schema)))
@@ -93,6 +111,15 @@ class Qdrant:
         return [(hit.value, hit.count) for hit in hits if hit.count > 0]
 
     def query(self, body):
+        if "mmr" in body["query"] and body["using"] == "sparse":
+            vector, mmr = body["query"]["nearest"], body["query"]["mmr"]
+            candidates = body | {"query": {"nearest": vector}, "limit": mmr["candidates_limit"]}
+            body = {
+                "prefetch": [candidates],
+                "query": {"nearest": _to_dense(vector), "mmr": mmr},
+                "using": DENSE_COPY,
+                "limit": body["limit"],
+            }
         hits = self._shard.query(edge.QueryRequest(**_arguments(body)))
         return [(hit.id, hit.score) for hit in hits]
 
@@ -110,17 +137,22 @@ def _schema(schema):
     return edge.TextIndexParams(**options)
 
 
+def _to_dense(sparse):
+    values = dict(zip(sparse["indices"], sparse["values"], strict=True))
+    return [values.get(index, 0.0) for index in range(SPARSE_DIMENSION)]
+
+
+def _point(point):
+    vectors = {name: _vector(vector) for name, vector in point["vector"].items()}
+    if "sparse" in vectors:
+        vectors[DENSE_COPY] = _to_dense(point["vector"]["sparse"])
+    return edge.Point(point["id"], vectors, point["payload"])
+
+
 def _operation(kind, body):
     make = edge.UpdateOperation
     if kind == "upsert":
-        points = [
-            edge.Point(
-                point["id"],
-                {name: _vector(v) for name, v in point["vector"].items()},
-                point["payload"],
-            )
-            for point in body["points"]
-        ]
+        points = [*map(_point, body["points"])]
         condition = _filter(body["update_filter"]) if "update_filter" in body else None
         return make.upsert_points(points, condition)
     if kind == "set_payload":
@@ -143,6 +175,9 @@ def _arguments(body):
         arguments["order_by"] = edge.OrderBy(order["key"], direction, order.get("start_from"))
     if "query" in body:
         arguments["query"] = _query(body["query"], arguments.pop("using", None))
+    if "params" in body:
+        corpus = _filter(body["params"]["idf"]["corpus"])
+        arguments["params"] = edge.SearchParams(idf=edge.IdfParams(corpus))
     if "prefetch" in body:
         arguments["prefetches"] = [
             edge.Prefetch(**_arguments(prefetch)) for prefetch in arguments.pop("prefetch")
@@ -171,6 +206,13 @@ def _query(query, using):
             return edge.Query.Discover(edge.DiscoverQuery(_vector(target), _pairs(pairs)), using)
         case {"context": pairs}:
             return edge.Query.Context(edge.ContextQuery(_pairs(pairs)), using)
+        case {"relevance_feedback": {"target": target, "feedback": items, "strategy": strategy}}:
+            feedback = edge.FeedbackNaiveQuery(
+                _vector(target),
+                [edge.FeedbackItem(_vector(item["example"]), item["score"]) for item in items],
+                edge.NaiveFeedbackStrategy(**strategy["naive"]),
+            )
+            return edge.Query.FeedbackNaive(feedback, using)
         case {"rrf": options}:
             return edge.Fusion.Rrf(**options)
         case {"fusion": "dbsf"}:

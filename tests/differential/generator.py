@@ -8,7 +8,7 @@ import datetime
 import random
 import uuid
 
-from engines import DIMENSION, METRICS
+from engines import DIMENSION, METRICS, MULTIVECTORS, SPARSE, SPARSE_DIMENSION, VECTORS
 
 POINT_COUNT = 100
 LARGE = 1_800_000_000_000_000_000
@@ -126,14 +126,16 @@ class Generator(random.Random):
         return {field: stored(field) for field in fields if self.random() < 0.85}
 
     def _vector(self, using):
-        if using != "sparse":
+        if using in METRICS:
             return [self.gauss(0, 1) for _ in range(DIMENSION)]
-        indices = sorted(self.sample(range(12), self.randint(1, 3)))
+        if using in MULTIVECTORS:
+            return self._some(lambda: self._vector(MULTIVECTORS[using]), 1, 3)
+        indices = sorted(self.sample(range(SPARSE_DIMENSION), self.randint(1, 3)))
         return {"indices": indices, "values": [self.uniform(0.1, 2) for _ in indices]}
 
     def point(self, point_id):
         items = self._some(lambda: self._object(["keyword", "float", "mixed"]), 0, 3)
-        names = self.sample([*METRICS, "sparse"], self.randint(4, 5))
+        names = self.sample(VECTORS, len(VECTORS) - self.randint(0, 2))
         return {
             "id": point_id,
             "vector": {name: self._vector(name) for name in names},
@@ -209,7 +211,7 @@ class Generator(random.Random):
             case 0:
                 return {"has_id": self.sample(range(POINT_COUNT), 30)}
             case 1:
-                return {"has_vector": self.choice([*METRICS, "sparse"])}
+                return {"has_vector": self.choice(VECTORS)}
             case 2 | 3:
                 inner = self._clauses(lambda: self._field_condition(["float", "mixed"]))
                 return {"nested": {"key": "items", "filter": inner}}
@@ -257,25 +259,29 @@ class Generator(random.Random):
             ]
         )
 
-    def nearest(self, names=(*METRICS, "sparse")):
+    def nearest(self, names=VECTORS):
         using = self.choice(names)
         # Wrapped in `must`, so that Qdrant intersects it with the filters of prefetches.
-        return self._subset({"filter": {"must": [self.filter()]}}) | {
+        options = {"filter": {"must": [self.filter()]}}
+        if using == "idf":
+            options["params"] = {"idf": {"corpus": self.filter()}}
+        return self._subset(options) | {
             "query": {"nearest": self._vector(using)},
             "using": using,
             "limit": self.randint(1, 20),
         }
 
     def query(self, kind):
-        # The embedded engine has no MMR over sparse vectors.
-        body = self.nearest(METRICS) if kind == "mmr" else self.nearest()
+        # See DENSE_COPY, which has no IDF weights.
+        names = {"mmr": (*METRICS, *MULTIVECTORS), "sparse_mmr": ["sparse"], "idf": ["idf"]}
+        body = self.nearest(names.get(kind, VECTORS))
 
         def vector():
             return self._vector(body["using"])
 
         pairs = self._some(lambda: {"positive": vector(), "negative": vector()}, 1, 2)
         match kind:
-            case "nearest":
+            case "nearest" | "idf":
                 return body | self._subset({"score_threshold": self.uniform(0, 2)})
             case "best_score" | "sum_scores":
                 return body | {
@@ -291,13 +297,20 @@ class Generator(random.Random):
                 return body | {"query": {"discover": {"target": vector(), "context": pairs}}}
             case "context":
                 return body | {"query": {"context": pairs}}
-            case "mmr":
+            case "feedback":
+                items = self._some(
+                    lambda: {"example": vector(), "score": self.randrange(4) / 3}, 1, 4
+                )
+                strategy = {"naive": {name: self.uniform(0.2, 2) for name in "abc"}}
+                feedback = {"target": vector(), "feedback": items, "strategy": strategy}
+                return body | {"query": {"relevance_feedback": feedback}}
+            case "mmr" | "sparse_mmr":
                 mmr = {"diversity": self.uniform(0.1, 0.9), "candidates_limit": self.randint(1, 40)}
                 return body | {"query": body["query"] | {"mmr": mmr}}
             case "rescore":
                 return body | {"prefetch": self._some(self.nearest, 1, 2)}
         del body["using"]
-        names = ("Cosine", "Dot", "sparse") if kind == "dbsf" else (*METRICS, "sparse")
+        names = ("Cosine", "Dot", "multiDot", *SPARSE) if kind == "dbsf" else VECTORS
         return body | {
             "prefetch": [self.nearest(names), self.nearest(names)],
             "query": {

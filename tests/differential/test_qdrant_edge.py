@@ -5,6 +5,7 @@ shard and without them on three. VECTRON_DIFFERENTIAL_SEEDS="7 8 9" selects othe
 """
 
 import contextlib
+import math
 import os
 
 import pytest
@@ -125,6 +126,30 @@ def test_intended_query_difference(shared_server, tmp_path, name):
             assert [point_id for point_id, _ in engine.query(body)] == ids, engine
 
 
+def test_idf_ignores_deleted_points_unlike_qdrant(shared_server, tmp_path):
+    term = {"indices": [1], "values": [1]}
+    points = [{"id": i, "vector": {"idf": term}, "payload": {}} for i in (1, 2)]
+    for engine, count in (Vectron(shared_server, {}), 1), (Qdrant(tmp_path, {}), 2):
+        with contextlib.closing(engine):
+            engine.write("upsert", {"points": points})
+            engine.write("delete", {"filter": {"must": [{"has_id": [2]}]}})
+            hits = engine.query({"query": {"nearest": term}, "using": "idf", "limit": 2})
+            assert hits == [(1, pytest.approx(math.log(1 + 0.5 / (count + 0.5))))], engine
+
+
+def full_ranking(qdrant, body):
+    """Qdrant's hits without a limit. An explicit IDF corpus makes it ignore deleted points."""
+
+    def with_corpus(query):
+        if "prefetch" in query:
+            query = query | {"prefetch": [*map(with_corpus, query["prefetch"])]}
+        corpus = {"must": [{"has_id": list(range(POINT_COUNT))}]}
+        is_idf = query.get("using") == "idf"
+        return {"params": {"idf": {"corpus": corpus}}} | query if is_idf else query
+
+    return qdrant.query(with_corpus(body) | {"limit": POINT_COUNT})
+
+
 @pytest.fixture(scope="module", params=SEEDS)
 def seed(request):
     return request.param
@@ -217,7 +242,10 @@ def test_order_by(engines, generate):
         "sum_scores",
         "discover",
         "context",
+        "feedback",
+        "idf",
         "mmr",
+        "sparse_mmr",
         "rescore",
         "rrf",
         "dbsf",
@@ -228,7 +256,7 @@ def test_queries(engines, generate, kind):
     qdrant, *collections = engines
     for _ in range(30):
         body = generate.query(kind)
-        ranking = qdrant.query(body | {"limit": POINT_COUNT})
+        ranking = full_ranking(qdrant, body)
         offset = generate.choice([0, 0, 3])
         expected = [score for _, score in ranking[offset : offset + body["limit"]]]
         for collection in collections:
@@ -246,7 +274,7 @@ def test_groups_follow_the_ranking(engines, generate):
         body = generate.query(kind)
         key, size = generate.choice(["keyword", "integer"]), generate.randint(1, 4)
         groups = {}
-        for point_id, _ in qdrant.query(body | {"limit": POINT_COUNT}):
+        for point_id, _ in full_ranking(qdrant, body):
             values = payloads[point_id].get(key)
             for value in dict.fromkeys(values if isinstance(values, list) else [values]):
                 groups.setdefault(value, []).append(point_id)

@@ -20,7 +20,7 @@ struct EnumRange<UpdateMode> {
 template <>
 struct EnumRange<ExampleScoring::Kind> {
   static constexpr auto kFirst = ExampleScoring::Kind::kBestScore;
-  static constexpr auto kLast = ExampleScoring::Kind::kContext;
+  static constexpr auto kLast = ExampleScoring::Kind::kWeightedSum;
 };
 
 // Writes ---------------------------------------------------------------------
@@ -176,7 +176,7 @@ struct Schema<QueryVector> {
 template <>
 struct Schema<ExampleScoring> {
   using E = ExampleScoring;
-  static constexpr auto kFields = FieldsOf<E>(&E::kind, &E::positives, &E::negatives);
+  static constexpr auto kFields = FieldsOf<E>(&E::kind, &E::positives, &E::negatives, &E::weights);
 };
 
 template <>

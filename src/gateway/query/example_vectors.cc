@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cmath>
+#include <limits>
 #include <map>
 #include <variant>
 
@@ -26,7 +27,7 @@ float SparseDot(const QueryVector& a, const QueryVector& b) {
 
 // Uses independent accumulators so that the compiler can vectorize the loop.
 template <typename Term>
-float SumOver(const std::vector<float>& a, const std::vector<float>& b, Term term) {
+float SumOver(std::span<const float> a, std::span<const float> b, Term term) {
   constexpr size_t kLanes = 16;
   float sums[kLanes] = {};
   size_t i = 0;
@@ -37,6 +38,17 @@ float SumOver(const std::vector<float>& a, const std::vector<float>& b, Term ter
   for (const float part : sums) sum += part;
   for (; i < a.size(); ++i) sum += term(a[i], b[i]);
   return sum;
+}
+
+float DenseSimilarity(Metric metric, std::span<const float> a, std::span<const float> b) {
+  switch (metric) {
+    case Metric::kL2:
+      return -SumOver(a, b, [](float x, float y) { return (x - y) * (x - y); });
+    case Metric::kManhattan:
+      return -SumOver(a, b, [](float x, float y) { return std::abs(x - y); });
+    default:
+      return SumOver(a, b, [](float x, float y) { return x * y; });
+  }
 }
 
 QueryVector SumOfSparse(const WeightedVectors& terms) {
@@ -57,24 +69,32 @@ QueryVector SumOfSparse(const WeightedVectors& terms) {
 
 }  // namespace
 
-void Normalize(QueryVector* vector) {
+void Normalize(std::span<float> vector) {
   double squares = 0;
-  for (const float value : vector->values) squares += double{value} * value;
+  for (const float value : vector) squares += double{value} * value;
   if (squares == 0) return;
   const double length = std::sqrt(squares);
-  for (float& value : vector->values) value = static_cast<float>(value / length);
+  for (float& value : vector) value = static_cast<float>(value / length);
 }
 
-float Similarity(Metric metric, const QueryVector& a, const QueryVector& b) {
-  if (!a.indices.empty() || !b.indices.empty()) return SparseDot(a, b);
-  switch (metric) {
-    case Metric::kL2:
-      return -SumOver(a.values, b.values, [](float x, float y) { return (x - y) * (x - y); });
-    case Metric::kManhattan:
-      return -SumOver(a.values, b.values, [](float x, float y) { return std::abs(x - y); });
-    default:
-      return SumOver(a.values, b.values, [](float x, float y) { return x * y; });
+float Similarity(const VectorConfig& config, const QueryVector& a, const QueryVector& b) {
+  if (config.is_sparse()) {
+    ChargeWork(work::Comparison(b.values.size()) + a.indices.size() + b.indices.size());
+    return SparseDot(a, b);
   }
+  const size_t dimension = config.dimension;
+  float sum = 0;
+  for (size_t i = 0; i < a.values.size(); i += dimension) {
+    if (!ChargeWork(b.values.size() / dimension * work::Comparison(dimension))) break;
+    float best = -std::numeric_limits<float>::infinity();
+    for (size_t j = 0; j < b.values.size(); j += dimension) {
+      best =
+          std::max(best, DenseSimilarity(config.metric, std::span(a.values).subspan(i, dimension),
+                                         std::span(b.values).subspan(j, dimension)));
+    }
+    sum += best;
+  }
+  return sum;
 }
 
 StatusOr<QueryVector> Sum(const WeightedVectors& terms) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -11,12 +12,13 @@
 namespace vectron::gateway {
 
 // Scales `vector` to unit length. A zero vector is left unchanged.
-void Normalize(QueryVector* vector);
+void Normalize(std::span<float> vector);
 
 // Returns a similarity where larger is better. As in ExampleScoring, distances are negated, and L2
-// distances are also squared. The vectors must have the same dimension and, for cosine, unit
-// length.
-float Similarity(Metric metric, const QueryVector& a, const QueryVector& b);
+// distances are also squared. For multivectors, it is the sum over the vectors of `a` of the best
+// similarity in `b`. Both must fit `config` and, for cosine, consist of unit vectors. The result is
+// meaningless once this thread's budget has run out.
+float Similarity(const VectorConfig& config, const QueryVector& a, const QueryVector& b);
 
 // Sum returns the weighted sum of the vectors. It fails with INVALID_ARGUMENT if their dimensions
 // differ or sparse and dense vectors are mixed.

@@ -137,6 +137,14 @@ TEST(MmrTest, PrefersHitsUnlikeThoseSelected) {
   EXPECT_EQ(ChooseDiverse(hits, config, 0.5F, 2)[1].score, 0.5F);
 }
 
+TEST(ExampleVectorsTest, MultivectorSimilarityTakesTheBestMatchOfEachVector) {
+  const VectorConfig config{.dimension = 2, .metric = Metric::kDot};
+  const QueryVector two{{1, 0, 0, 1}};
+  const QueryVector three{{5, 0, 0, 3, 1, 1}};
+  EXPECT_EQ(Similarity(config, two, three), 5.0F + 3.0F);
+  EXPECT_EQ(Similarity(config, three, two), 5.0F + 3.0F + 1.0F);
+}
+
 TEST(ExampleVectorsTest, SumsOnlyCompatibleVectors) {
   const QueryVector a{{1, 2}, {3, 5}};
   const QueryVector b{{10, 20}, {5, 9}};

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <span>
 #include <utility>
 
 #include "base/budget.h"
@@ -31,7 +32,12 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
     Candidate& candidate = candidates.emplace_back();
     candidate.position = i;
     candidate.vector = {it->values, it->indices};
-    if (config.metric == Metric::kCosine) Normalize(&candidate.vector);
+    if (config.metric == Metric::kCosine) {
+      const std::span<float> values(candidate.vector.values);
+      for (size_t first = 0; first < values.size(); first += config.dimension) {
+        Normalize(values.subspan(first, config.dimension));
+      }
+    }
     const bool is_distance = IsBetterScore(config.metric, 0, 1);
     candidate.relevance = is_distance ? -hits[i].score : hits[i].score;
     // Squared, as in Similarity.
@@ -57,10 +63,9 @@ std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> hits, const Ve
     best = 0;
     for (size_t i = 0; i < candidates.size(); ++i) {
       Candidate& candidate = candidates[i];
-      const size_t sparse_size = candidate.vector.indices.size() + taken.vector.indices.size();
-      if (!ChargeWork(work::Comparison(taken.vector.values.size()) + sparse_size)) return chosen;
-      candidate.similarity_max = std::max(
-          candidate.similarity_max, Similarity(config.metric, candidate.vector, taken.vector));
+      if (!ChargeWork(work::kStep)) return chosen;
+      candidate.similarity_max =
+          std::max(candidate.similarity_max, Similarity(config, candidate.vector, taken.vector));
       const float score =
           (1 - diversity) * candidate.relevance - diversity * candidate.similarity_max;
       if (score <= score_max) continue;

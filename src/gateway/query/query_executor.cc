@@ -76,16 +76,6 @@ uint32_t CandidateCount(const QueryTree& tree) {
   return tree.limit + tree.offset;
 }
 
-Status CheckMmrSupport(const QueryTree& tree, const VectorConfig& config) {
-  const auto* nearest = std::get_if<NearestQuery>(&tree.query);
-  if (nearest == nullptr || !nearest->mmr.has_value()) return OkStatus();
-  if (config.is_multi()) {
-    return MakeError(Reason::kUnsupported,
-                     fmt::format("mmr is not supported for the multivector '{}'", config.name));
-  }
-  return OkStatus();
-}
-
 // Calls visit(indices, values) for all vectors of a search.
 template <typename Visit>
 void VisitSparse(SearchQuery* search, const Visit& visit) {
@@ -145,7 +135,6 @@ Status QueryExecutor::PlanOne(QueryNode* node) {
   }
   if (!ComparesVectors(tree)) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config, FindVectorConfig(config_, tree.vector_name));
-  VECTRON_RETURN_IF_ERROR(CheckMmrSupport(tree, *config));
   VECTRON_RETURN_IF_ERROR(PlanSearch(*config, node));
   if (!config->idf_weighting) {
     if (tree.idf_corpus.empty()) return OkStatus();

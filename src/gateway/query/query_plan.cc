@@ -138,7 +138,7 @@ std::vector<QueryVector> VectorsOf(const std::vector<VectorInput>& inputs) {
 
 // Normalizes `vector` if the metric is cosine.
 QueryVector DirectionOf(const VectorConfig& config, QueryVector vector) {
-  if (config.metric == Metric::kCosine) Normalize(&vector);
+  if (config.metric == Metric::kCosine) Normalize(vector.values);
   return vector;
 }
 
@@ -202,19 +202,10 @@ void SetPairs(ExampleScoring::Kind kind, const std::vector<ContextPair>& pairs,
   }
 }
 
-// The inner product is linear, so the feedback score equals the similarity to a weighted sum of the
-// vectors. Cosine search normalizes that sum, so score_factor restores its length.
-Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, QueryNode* node) {
-  if (config.is_multi()) {
-    return MakeError(Reason::kUnsupported, "relevance feedback is not supported for multivectors");
-  }
-  if (config.metric != Metric::kDot && config.metric != Metric::kCosine) {
-    return MakeError(Reason::kUnsupported,
-                     fmt::format("relevance feedback is not supported for the metric {}",
-                                 MetricName(config.metric)));
-  }
+// The feedback score is a weighted sum of similarities, one for each vector of the query.
+StatusOr<WeightedVectors> FeedbackTerms(const FeedbackQuery& query) {
   WeightedVectors terms;
-  terms.emplace_back(DirectionOf(config, VectorOf(query.target)), query.target_weight);
+  terms.emplace_back(VectorOf(query.target), query.target_weight);
   for (const FeedbackQuery::Example& better : query.examples) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(query.examples.size() * work::kLookup));
     float weight = 0;
@@ -224,8 +215,26 @@ Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, Quer
       weight += std::copysign(std::pow(std::abs(difference), query.exponent), difference);
     }
     if (weight == 0) continue;
-    terms.emplace_back(DirectionOf(config, VectorOf(better.vector)), weight * query.pair_weight);
+    terms.emplace_back(VectorOf(better.vector), weight * query.pair_weight);
   }
+  return terms;
+}
+
+Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, QueryNode* node) {
+  VECTRON_ASSIGN_OR_RETURN(WeightedVectors terms, FeedbackTerms(query));
+  if (config.is_multi() || config.is_sparse() ||
+      (config.metric != Metric::kDot && config.metric != Metric::kCosine)) {
+    ExampleScoring& examples = node->search->examples.emplace();
+    examples.kind = ExampleScoring::Kind::kWeightedSum;
+    for (auto& [vector, weight] : terms) {
+      examples.positives.push_back(std::move(vector));
+      examples.weights.push_back(weight);
+    }
+    return OkStatus();
+  }
+  // The inner product is linear, so one search for the weighted sum of the vectors is enough.
+  // Cosine search normalizes that sum, so score_factor restores its length.
+  for (auto& term : terms) term.first = DirectionOf(config, std::move(term.first));
   VECTRON_ASSIGN_OR_RETURN(QueryVector sum, Sum(terms));
   if (config.metric == Metric::kCosine) {
     double squares = 0;

@@ -59,9 +59,9 @@ struct ContextQuery {
   std::vector<ContextPair> pairs;
 };
 
-// A search for `target`, adjusted by relevance feedback. Requires the dot or cosine metric. The
-// score is target_weight * sim(target), plus pair_weight * (a.score - b.score)^exponent * (sim(a) -
-// sim(b)) for every two examples with a.score > b.score.
+// A search for `target`, adjusted by relevance feedback. The score is target_weight * sim(target),
+// plus pair_weight * (a.score - b.score)^exponent * (sim(a) - sim(b)) for every two examples with
+// a.score > b.score. See ExampleScoring for the similarity under distance metrics.
 struct FeedbackQuery {
   struct Example {
     VectorInput vector;

@@ -79,6 +79,11 @@ inline float ScoreByExamples(const ExampleScoring& examples, Metric metric,
       for (const QueryVector& example : examples.positives) score += similarity(example);
       for (const QueryVector& example : examples.negatives) score -= similarity(example);
       return score;
+    case Kind::kWeightedSum:
+      for (size_t i = 0; i < examples.weights.size(); ++i) {
+        score += examples.weights[i] * similarity(examples.positives[i]);
+      }
+      return score;
     case Kind::kDiscover:
     case Kind::kContext:
       for (size_t i = 0; i < pair_count; ++i) {

@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <cmath>
 #include <limits>
+#include <numeric>
 #include <queue>
 #include <roaring/roaring.hh>
 #include <utility>
@@ -254,23 +255,32 @@ ExampleQuery::ExampleQuery(std::span<const float> target, const ExampleScoring& 
 
 std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) const {
   const size_t dimension = vectors_[0].size();
-  // Adds `scale` times the sum of the vectors, which are normalized for cosine.
+  // Adds `scale` times the vector, which is normalized for cosine.
+  const auto add_one = [&](const QueryVector& vector, float scale, std::vector<float>* sum) {
+    double square = 0;
+    for (const float value : vector.values) square += double{value} * value;
+    const float factor =
+        metric == Metric::kCosine ? static_cast<float>(scale / std::sqrt(square)) : scale;
+    for (size_t i = 0; i < dimension; ++i) (*sum)[i] += factor * vector.values[i];
+  };
   const auto add = [&](const std::vector<QueryVector>& group, float scale,
                        std::vector<float>* sum) {
-    for (const QueryVector& vector : group) {
-      double square = 0;
-      for (const float value : vector.values) square += double{value} * value;
-      const float factor =
-          metric == Metric::kCosine ? static_cast<float>(scale / std::sqrt(square)) : scale;
-      for (size_t i = 0; i < dimension; ++i) (*sum)[i] += factor * vector.values[i];
-    }
+    for (const QueryVector& vector : group) add_one(vector, scale, sum);
   };
   const auto mean_scale = [](const std::vector<QueryVector>& group) {
     return 1.0f / static_cast<float>(std::max<size_t>(group.size(), 1));
   };
   std::vector<std::vector<float>> probes;
-  // A sum of inner products equals the inner product with the sum of the vectors.
-  if (!GrowsWithDistance(metric)) {
+  if (scoring_.kind == ExampleScoring::Kind::kWeightedSum) {
+    // Under l2, with a positive total weight, the score falls with the distance from this centroid.
+    const std::vector<float>& weights = scoring_.weights;
+    const float total = std::abs(std::accumulate(weights.begin(), weights.end(), 0.0f));
+    probes.emplace_back(dimension);
+    for (size_t i = 0; i < weights.size(); ++i) {
+      add_one(scoring_.positives[i], weights[i] / total, &probes.back());
+    }
+  } else if (!GrowsWithDistance(metric)) {
+    // A sum of inner products equals the inner product with the sum of the vectors.
     probes.emplace_back(dimension);
     add(scoring_.positives, 1, &probes.back());
     add(scoring_.negatives, -1, &probes.back());
@@ -333,6 +343,15 @@ float ExampleQuery::Score(Metric metric, std::span<const float> distances) const
         score += loss / (1 - loss);
       }
       return score;
+    case ExampleScoring::Kind::kWeightedSum: {
+      // In float, large weights could overflow to NaN, which has no rank.
+      constexpr double kScoreMax = std::numeric_limits<float>::max();
+      double sum = 0;
+      for (size_t i = 0; i < scoring_.weights.size(); ++i) {
+        sum += double{scoring_.weights[i]} * similarity(first_positive + i);
+      }
+      return static_cast<float>(std::clamp(sum, -kScoreMax, kScoreMax));
+    }
   }
   return score;
 }

@@ -54,6 +54,10 @@ double TrueScore(Metric metric, const Examples& examples, const std::vector<floa
       for (const double one : positives) score += one;
       for (const double one : negatives) score -= one;
       return score;
+    case Kind::kWeightedSum:
+      for (size_t i = 0; i < positives.size(); ++i)
+        score += examples.scoring.weights[i] * positives[i];
+      return score;
     case Kind::kDiscover:
       for (size_t i = 0; i < positives.size(); ++i) score += positives[i] > negatives[i] ? 1 : -1;
       return score + FastSigmoid(SimilarityOf(metric, examples.target, vector));
@@ -84,6 +88,10 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
     examples.scoring.kind = std::get<1>(GetParam());
     const auto random_vector = [&] { return vectors_[random->Below(kPointCount)]; };
     for (int i = 0; i < 3; ++i) examples.scoring.positives.push_back({random_vector()});
+    if (examples.scoring.kind == Kind::kWeightedSum) {
+      examples.scoring.weights = {0.5f, 0.2f, -0.2f};
+      return examples;
+    }
     for (int i = 0; i < 3; ++i) examples.scoring.negatives.push_back({random_vector()});
     if (examples.scoring.kind == Kind::kDiscover) examples.target = random_vector();
     return examples;
@@ -145,11 +153,11 @@ TEST_P(ExampleSearchTest, GraphSearchHasHighRecall) {
   EXPECT_GT(half / kQueries, 0.95);
 }
 
-INSTANTIATE_TEST_SUITE_P(All, ExampleSearchTest,
-                         ::testing::Combine(::testing::Values(Metric::kL2, Metric::kCosine,
-                                                              Metric::kDot),
-                                            ::testing::Values(Kind::kBestScore, Kind::kSumScores,
-                                                              Kind::kDiscover, Kind::kContext)));
+INSTANTIATE_TEST_SUITE_P(
+    All, ExampleSearchTest,
+    ::testing::Combine(::testing::Values(Metric::kL2, Metric::kCosine, Metric::kDot),
+                       ::testing::Values(Kind::kBestScore, Kind::kSumScores, Kind::kDiscover,
+                                         Kind::kContext, Kind::kWeightedSum)));
 
 }  // namespace
 }  // namespace vectron::index

@@ -50,7 +50,7 @@ class ValueFiller {
   void Fill(VectorKind* value) { FillEnum(value, 1, 3); }
   void Fill(UpdateMode* value) { FillEnum(value, 1, 3); }
   void Fill(ChangeIdSet::Kind* value) { FillEnum(value, 1, 5); }
-  void Fill(ExampleScoring::Kind* value) { FillEnum(value, 1, 4); }
+  void Fill(ExampleScoring::Kind* value) { FillEnum(value, 1, 5); }
 
   template <typename T>
   void Fill(std::optional<T>* value) {
