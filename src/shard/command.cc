@@ -17,9 +17,10 @@ namespace {
 
 static_assert(std::endian::native == std::endian::little, "floats are stored in native byte order");
 
-constexpr uint32_t kCommandFormat = 9;
+constexpr uint32_t kCommandFormat = 10;
 constexpr uint32_t kWorkBudgetFormat = 9;
-// First format whose conditions have the semantics of FilterVersion::kV2.
+// First formats whose conditions have the semantics of FilterVersion::kV3 and kV2.
+constexpr uint32_t kFilterV3Format = 10;
 constexpr uint32_t kFilterV2Format = 9;
 constexpr uint32_t kFenceFormat = 9;
 constexpr uint32_t kIdSetFormat = 8;
@@ -93,13 +94,13 @@ struct Encoder {
       return is_sparse ? kSparseFormat : 1;
     out->set_mode(static_cast<uint32_t>(op.mode));
     out->set_condition(op.condition);
-    return op.condition.empty() ? kSparseFormat : kFilterV2Format;
+    return op.condition.empty() ? kSparseFormat : kFilterV3Format;
   }
   uint32_t operator()(const UpdateVectors& op) const {
     EncodePoints(op.points, command->mutable_update_vectors());
     command->mutable_update_vectors()->set_condition(op.condition);
     command->set_change_bytes_max(header.change_bytes_max);
-    return op.condition.empty() ? kSparseFormat : kFilterV2Format;
+    return op.condition.empty() ? kSparseFormat : kFilterV3Format;
   }
   uint32_t operator()(const DeleteVectors& op) const {
     EncodeIds(op.ids, command->mutable_delete_vectors());
@@ -383,8 +384,9 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   }
   decoded.null_member =
       message->format() >= kNullRemovesFormat ? NullMember::kRemoves : NullMember::kSets;
-  decoded.filter_version =
-      message->format() >= kFilterV2Format ? FilterVersion::kV2 : FilterVersion::kV1;
+  decoded.filter_version = message->format() >= kFilterV3Format   ? FilterVersion::kV3
+                           : message->format() >= kFilterV2Format ? FilterVersion::kV2
+                                                                  : FilterVersion::kV1;
   CommandHeader& header = decoded.header;
   header.payload_bytes_max =
       message->has_payload_bytes_max() ? message->payload_bytes_max() : kDefaultPayloadBytesMax;

@@ -78,6 +78,17 @@ TEST(CommandTest, NewerFormatIsIncompatible) {
   EXPECT_EQ(DecodeReason(command), Reason::kIncompatibleFormat);
 }
 
+TEST(CommandTest, FilterSemanticsDependOnEntryFormat) {
+  vectron::internal::ShardCommand command;
+  ASSERT_TRUE(command.ParseFromString(EncodeCommand(UpdateVectors{{}, "{}"}, {})));
+  const auto version = [&] { return DecodeCommand(command.SerializeAsString())->filter_version; };
+  EXPECT_EQ(version(), FilterVersion::kCurrent);
+  command.set_format(9);
+  EXPECT_EQ(version(), FilterVersion::kV2);
+  command.set_format(8);
+  EXPECT_EQ(version(), FilterVersion::kV1);
+}
+
 TEST(CommandTest, NullSemanticsDependOnEntryFormat) {
   vectron::internal::ShardCommand command;
   const std::string encoded = EncodeCommand(SetPayload{{PointId(1)}, R"({"a":null})"});

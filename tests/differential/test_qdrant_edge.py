@@ -7,6 +7,7 @@ shard and without them on three. VECTRON_DIFFERENTIAL_SEEDS="7 8 9" selects othe
 import contextlib
 import math
 import os
+import unicodedata
 
 import pytest
 from engines import Qdrant, Vectron
@@ -14,6 +15,7 @@ from generator import LARGE, OPTIONAL_INDEXES, POINT_COUNT, Generator
 
 SEEDS = [int(seed) for seed in os.environ.get("VECTRON_DIFFERENTIAL_SEEDS", "1 2").split()]
 ALL = {"limit": 1000, "with_payload": False}
+MULTILINGUAL = {"type": "text", "tokenizer": "multilingual"}
 
 # The intended differences follow. Both sides of each are asserted, so the list cannot go stale.
 # name: (index, stored value, test, whether Vectron matches). Qdrant says the opposite.
@@ -55,17 +57,19 @@ VALUE_DIFFERENCES = {
     ),
     # Qdrant's multilingual tokenizer drops numbers, and accents even if told not to.
     "multilingual number": (
-        {"type": "text", "tokenizer": "multilingual"},
+        MULTILINGUAL,
         "error 404",
         {"match": {"text": "404"}},
         True,
     ),
     "multilingual accent": (
-        {"type": "text", "tokenizer": "multilingual", "ascii_folding": False},
+        MULTILINGUAL | {"ascii_folding": False},
         "café",
         {"match": {"text": "cafe"}},
         False,
     ),
+    # Qdrant also strips the Arabic article. In Vectron, that is the job of the stemmer.
+    "Arabic article": (MULTILINGUAL, "الكتاب", {"match": {"text": "كتاب"}}, False),
 }
 
 # name: (query, Vectron's ids, Qdrant's ids), where point 1 is nearer than point 2.
@@ -124,6 +128,58 @@ def test_intended_query_difference(shared_server, tmp_path, name):
         with contextlib.closing(engine):
             engine.write("upsert", {"points": points})
             assert [point_id for point_id, _ in engine.query(body)] == ids, engine
+
+
+# Sentences with "|" between words that no space separates.
+SENTENCES = [
+    "서버|가 API|를 호출",
+    "학교|에서 Python|으로 공부",
+    "ประเทศ|ไทย|มี|กรุงเทพ|เป็น|เมือง|หลวง",
+    "ความ|ปลอดภัย|ของ|ระบบ|คอมพิวเตอร์",
+    "日本|語|の|文章|を|解析|します",
+    "国立|大学|の|研究|所|で|働く",
+    "メール|アドレス|と|パスワード|を|入力",
+    "コンピューター|ウイルス|に|感染",
+    "ＡＩ|と|ﾃﾞｰﾀ",
+]
+
+
+def test_multilingual_finds_every_word_that_qdrant_finds(shared_server, tmp_path):
+    texts = [sentence.replace("|", "") for sentence in SENTENCES]
+    points = [{"id": i, "vector": {}, "payload": {"v": text}} for i, text in enumerate(texts)]
+
+    def found_by(engine):
+        def finds(i, word):
+            conditions = [{"has_id": [i]}, {"key": "v", "match": {"text": word}}]
+            return engine.count({"filter": {"must": conditions}})
+
+        with contextlib.closing(engine):
+            engine.write("upsert", {"points": points})
+            return {
+                word
+                for i, sentence in enumerate(SENTENCES)
+                for word in unicodedata.normalize("NFKC", sentence).replace("|", " ").split()
+                if finds(i, word)
+            }
+
+    ours = found_by(Vectron(shared_server, {"v": MULTILINGUAL}))
+    theirs = found_by(Qdrant(tmp_path, {"v": MULTILINGUAL}))
+    assert ours >= theirs >= {"API", "ไทย", "語", "アドレス"}
+    # Neither engine separates a particle from a Korean word.
+    assert "학교" not in ours
+
+
+@pytest.mark.parametrize(
+    ("options", "text", "query"),
+    [
+        ({"tokenizer": "prefix"}, "학교에서", "학교"),
+        ({"stemmer": {"type": "snowball", "language": "arabic"}}, "الكتاب", "كتاب"),
+    ],
+)
+def test_index_options_find_words_with_affixes(shared_server, options, text, query):
+    with contextlib.closing(Vectron(shared_server, {"v": MULTILINGUAL | options})) as engine:
+        engine.write("upsert", {"points": [{"id": 1, "vector": {}, "payload": {"v": text}}]})
+        assert engine.count({"filter": {"must": [{"key": "v", "match": {"text": query}}]}}) == 1
 
 
 def test_idf_ignores_deleted_points_unlike_qdrant(shared_server, tmp_path):

@@ -415,9 +415,12 @@ class FilterParser {
     // Keeps just enough tokens to detect that there are too many.
     const auto tokens_as = [&](Role role) {
       std::vector<std::string> tokens;
-      analyzer.ForEachToken(match->text, role, [&](std::string_view token) {
-        if (tokens.size() <= kFilterTokensMax) tokens.emplace_back(token);
-      });
+      analyzer.ForEachToken(
+          match->text, role,
+          [&](std::string_view token) {
+            if (tokens.size() <= kFilterTokensMax) tokens.emplace_back(token);
+          },
+          match->version);
       return tokens;
     };
     const bool is_phrase = match->kind == MatchText::Kind::kPhrase;
@@ -439,6 +442,7 @@ class FilterParser {
         return InvalidAt(where, "a phrase needs a text index with phrase_matching");
       }
     }
+    if (version_ == FilterVersion::kV2) match->version = TextVersion::kV2;
     version_ == FilterVersion::kV1 ? filter_v1::Tokenize(match) : Tokenize(match);
     if (std::max(match->tokens.size(), match->phrase.size()) > kFilterTokensMax) {
       return MakeError(Reason::kLimitExceeded, fmt::format("{}: the text has more than {} tokens",
@@ -542,7 +546,7 @@ class FilterParser {
     return corners == 2 ? OkStatus() : InvalidAt(where, "expected 'top_left' and 'bottom_right'");
   }
 
-  static Status ReadCircle(Value value, const std::string& where, GeoCircle* circle) {
+  Status ReadCircle(Value value, const std::string& where, GeoCircle* circle) const {
     int members = 0;
     VECTRON_RETURN_IF_ERROR(
         ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
@@ -551,6 +555,10 @@ class FilterParser {
           if (key == "radius") return ReadNumber(member, at, &circle->radius_m);
           return UnknownKey(where, key);
         }));
+    if (circle->radius_m < 0 && version_ >= FilterVersion::kV3) {
+      return InvalidAt(where,
+                       fmt::format("the radius is {}, it must be at least 0", circle->radius_m));
+    }
     return members == 2 ? OkStatus() : InvalidAt(where, "expected a 'center' and a 'radius'");
   }
 

@@ -13,6 +13,7 @@
 #include "model/payload/number.h"
 #include "model/payload/path.h"
 #include "model/point.h"
+#include "model/text/text_version.h"
 
 // Filters on points. A filter is serialized as JSON text in the REST API's format, and parsed where
 // it is evaluated.
@@ -25,8 +26,9 @@ class TextAnalyzer;
 // so any change to what matches needs a new version and a new shard command format (ADR 52).
 enum class FilterVersion : uint8_t {
   kV1 = 1,  // see filter_v1.h; supported by Matches only
-  kV2 = 2,
-  kCurrent = kV2,
+  kV2 = 2,  // uses TextVersion::kV2 and accepts a negative radius; supported by Matches only
+  kV3 = 3,
+  kCurrent = kV3,
 };
 
 template <typename T>
@@ -77,6 +79,7 @@ struct MatchText {
   std::shared_ptr<const TextAnalyzer> analyzer;
   std::vector<std::string> tokens;  // sorted and unique
   std::vector<std::string> phrase;  // kPhrase: the sequence to find
+  TextVersion version = TextVersion::kCurrent;
 
   bool uses_tokens() const { return kind != Kind::kPrefix && kind != Kind::kSubstring; }
 };

@@ -94,6 +94,28 @@ TEST(FilterTest, VersionOneSemanticsAreUnchanged) {
   }
 }
 
+TEST(FilterTest, VersionTwoSemanticsAreUnchanged) {
+  const std::pair<const char*, const char*> found_since_v3[] = {
+      {"API를 호출", "api"}, {"ＡＩ", "ai"},
+      {"ai", "ＡＩ"},        {"ﾃﾞｰﾀ", "データ"},
+      {"ﬁle", "file"},       {"ประเทศไทย", "ไทย"},
+      {"日本語", "語"},      {"メールアドレス", "アドレス"}};
+  for (const auto& [text, query] : found_since_v3) {
+    const std::string payload = fmt::format(R"({{"a":"{}"}})", text);
+    for (const char* const kind : {"text", "phrase"}) {
+      const std::string filter =
+          fmt::format(R"({{"must":{{"key":"a","match":{{"{}":"{}"}}}}}})", kind, query);
+      EXPECT_FALSE(*Matches(*ParseFilter(filter, FilterVersion::kV2), {.payload = payload}))
+          << filter;
+      EXPECT_TRUE(Passes(filter, payload)) << filter;
+    }
+  }
+  const char* const negative =
+      R"({"must":{"key":"a","geo_radius":{"center":{"lat":0,"lon":0},"radius":-1}}})";
+  EXPECT_TRUE(ParseFilter(negative, FilterVersion::kV2).ok());
+  EXPECT_EQ(ReasonOf(ParseFilter(negative).status()), Reason::kInvalidArgument);
+}
+
 TEST(FilterTest, UnindexedTextMatchesByTokens) {
   EXPECT_TRUE(Field("tags", R"("match":{"text":"island, OLD"})"));
   EXPECT_FALSE(Field("tags", R"("match":{"text":"um Is"})"));

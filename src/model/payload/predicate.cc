@@ -77,14 +77,14 @@ bool HasTokens(const MatchText& predicate, std::span<const PayloadValue> values)
     std::string_view text;
     if (value.get(text) != simdjson::SUCCESS) continue;
     if (!ChargeWork(text.size() * work::kTokenizedByte)) return false;
-    predicate.analyzer->ForEachToken(
-        text, TextAnalyzer::Role::kStored, [&](std::string_view token) {
-          ChargeWork(work::kLookup);
-          const auto at = std::lower_bound(query_tokens.begin(), query_tokens.end(), token);
-          if (at == query_tokens.end() || *at != token || found[at - query_tokens.begin()]) return;
-          found[at - query_tokens.begin()] = true;
-          ++found_count;
-        });
+    const auto mark = [&](std::string_view token) {
+      ChargeWork(work::kLookup);
+      const auto at = std::lower_bound(query_tokens.begin(), query_tokens.end(), token);
+      if (at == query_tokens.end() || *at != token || found[at - query_tokens.begin()]) return;
+      found[at - query_tokens.begin()] = true;
+      ++found_count;
+    };
+    predicate.analyzer->ForEachToken(text, TextAnalyzer::Role::kStored, mark, predicate.version);
     if (found_count >= required_count) return true;
   }
   return false;
@@ -216,7 +216,8 @@ bool HasSequence(const MatchText& predicate, std::string_view text) {
   }
   VECTRON_CHECK(predicate.kind == MatchText::Kind::kPhrase);
   if (!ChargeWork(text.size() * work::kTokenizedByte)) return false;
-  const auto tokens = predicate.analyzer->Tokens(text, TextAnalyzer::Role::kPhrase);
+  const auto tokens =
+      predicate.analyzer->Tokens(text, TextAnalyzer::Role::kPhrase, predicate.version);
   for (auto start = tokens.begin(); start != tokens.end(); ++start) {
     const auto [unmatched, stored] =
         std::mismatch(predicate.phrase.begin(), predicate.phrase.end(), start, tokens.end());

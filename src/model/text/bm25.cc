@@ -138,13 +138,13 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   const auto analyzer = TextAnalyzer::For(options.text);
   const auto text_role = is_query ? TextAnalyzer::Role::kQuery : TextAnalyzer::Role::kStored;
   const auto count_token = [&](std::string_view token) { ++counts[IndexOf(token)]; };
-  analyzer->ForEachToken(text, text_role, count_token, TextAnalyzer::Segmentation::kDictionary);
+  analyzer->ForEachToken(text, text_role, count_token, TextVersion::kV1);
   for (const auto& [index, count] : counts) len += count;
   // A minimum length drops the fragments of unknown words, so n-grams must stand in for them. They
   // do not add to the document's length, which keeps its weights comparable with stored vectors.
   if (options.text.tokenizer == Tokenizer::kMultilingual && options.text.min_token_len > 1U) {
     counts.clear();
-    analyzer->ForEachToken(text, text_role, count_token, TextAnalyzer::Segmentation::kWithNgrams);
+    analyzer->ForEachToken(text, text_role, count_token, TextVersion::kV2);
   }
   Bm25Embedding embedding;
   embedding.indices.reserve(counts.size());

@@ -67,6 +67,26 @@ void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit) {
   });
 }
 
+void ForEachCompoundPart(TextSegments segments, VisitNgram visit) {
+  // In a phonetic script, shorter parts are mostly accidental.
+  constexpr size_t kPartLenMin = 3;
+  // Bounds the total size of the parts, which is quadratic in the word's length.
+  constexpr size_t kCompoundLenMax = 24;
+  for (const std::string_view word : segments) {
+    const size_t length = CountCharacters(word);
+    if (length < kPartLenMin || length > kCompoundLenMax) continue;
+    if (IsIdeographic(word)) {
+      visit(word.substr(FirstCharacters(word, length - 1).size()));
+      continue;
+    }
+    for (size_t split = kPartLenMin; split + kPartLenMin <= length; ++split) {
+      const std::string_view head = FirstCharacters(word, split);
+      visit(head);
+      visit(word.substr(head.size()));
+    }
+  }
+}
+
 void ForEachQueryNgram(TextSegments segments, size_t n, VisitNgram visit) {
   const auto is_fragment = [n](std::string_view segment) { return IsFragment(segment, n); };
   const auto is_content = [](std::string_view segment) { return !IsFunctionWord(segment); };

@@ -28,6 +28,12 @@ std::string_view JoinSegments(TextSegments segments);
 // across two dictionary words are skipped: they are accidental.
 void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit);
 
+// Visits the possible parts of segments that may be compounds, which a dictionary lists as one
+// word: the last character of a long ideographic word, which is often a suffix, and both sides of
+// every split of another long word. ICU cannot tell which of these are words, but no query asks for
+// the others.
+void ForEachCompoundPart(TextSegments segments, VisitNgram visit);
+
 // Visits the n-grams within each run of fragments: a subset of the stored ones. Function words end
 // a run, so that a query does not require the particle that happens to follow its word.
 void ForEachQueryNgram(TextSegments segments, size_t n, VisitNgram visit);

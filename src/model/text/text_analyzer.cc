@@ -100,8 +100,8 @@ sb_stemmer* StemmerOf(const std::string& language) {
 
 class TextAnalyzer::Run {
  public:
-  Run(const TextAnalyzer& analyzer, Role role, Segmentation segmentation, Visit visit)
-      : analyzer_(analyzer), role_(role), segmentation_(segmentation), visit_(visit) {
+  Run(const TextAnalyzer& analyzer, Role role, TextVersion version, Visit visit)
+      : analyzer_(analyzer), role_(role), version_(version), visit_(visit) {
     const auto& stemmer = analyzer.analysis_.stemmer;
     if (stemmer.has_value() && *stemmer != "none") stemmer_ = StemmerOf(*stemmer);
   }
@@ -114,8 +114,8 @@ class TextAnalyzer::Run {
             text, [](int32_t c) { return !IsWhiteSpace(c); }, take);
       case Tokenizer::kMultilingual:
         return Split(text, IsWordCharacter, [&](std::string_view word) {
-          if (!HasSpacelessScript(word)) return take(word);
-          if (segmentation_ == Segmentation::kWithNgrams) return TakeUnspaced(word);
+          if (!HasSpacelessScript(word)) return TakeSpaced(word);
+          if (version_ >= TextVersion::kV2) return TakeUnspaced(word);
           WordBreaker::ForCurrentThread().ForEachWord(word, take);
         });
       default:
@@ -124,6 +124,22 @@ class TextAnalyzer::Run {
   }
 
  private:
+  // Korean attaches particles to foreign words and numbers too, as in "API를". Such a word is
+  // stored both whole and split by script. A query keeps it whole, because a particle alone means
+  // little.
+  void TakeSpaced(std::string_view word) {
+    const size_t hangul_count = version_ >= TextVersion::kV3 ? CountHangul(word) : 0;
+    if (hangul_count == 0 || hangul_count == CountCharacters(word) || role_ == Role::kQuery) {
+      return TakeWord(word);
+    }
+    if (role_ == Role::kStored) TakeWord(word);
+    WordBreaker::ForCurrentThread().ForEachWord(word, [this](std::string_view part) {
+      // The minimum length must not leave a phrase empty.
+      if (role_ == Role::kPhrase && CountHangul(part) > 0) return visit_(part);
+      TakeWord(part);
+    });
+  }
+
   // `text` has no spaces but may mix scripts.
   void TakeUnspaced(std::string_view text) {
     std::vector<std::string_view> segments;
@@ -151,6 +167,7 @@ class TextAnalyzer::Run {
     const size_t n = std::clamp<size_t>(analyzer_.len_min_, 2, kNgramLenMax);
     if (role_ == Role::kStored) {
       std::for_each(segments.begin(), segments.end(), take);
+      if (version_ >= TextVersion::kV3) ForEachCompoundPart(segments, take);
       return ForEachStoredNgram(segments, n, take);
     }
     if (std::all_of(segments.begin(), segments.end(), is_stopword)) return;
@@ -191,7 +208,7 @@ class TextAnalyzer::Run {
 
   const TextAnalyzer& analyzer_;
   const Role role_;
-  const Segmentation segmentation_;
+  const TextVersion version_;
   const Visit visit_;
   sb_stemmer* stemmer_ = nullptr;
   std::string token_;
@@ -234,16 +251,20 @@ void TextAnalyzer::NormalizeWord(std::string* word) const {
 }
 
 void TextAnalyzer::ForEachToken(std::string_view text, Role role, Visit visit,
-                                Segmentation segmentation) const {
+                                TextVersion version) const {
+  std::string folded;
+  if (analysis_.tokenizer == Tokenizer::kMultilingual && version >= TextVersion::kV3) {
+    text = FoldGlyphVariants(text, &folded);
+  }
   std::string composed;
-  Run(*this, role, segmentation, visit).TakeText(ComposeAccents(text, &composed));
+  Run(*this, role, version, visit).TakeText(ComposeAccents(text, &composed));
 }
 
 std::vector<std::string> TextAnalyzer::Tokens(std::string_view text, Role role,
-                                              Segmentation segmentation) const {
+                                              TextVersion version) const {
   std::vector<std::string> tokens;
   ForEachToken(
-      text, role, [&](std::string_view token) { tokens.emplace_back(token); }, segmentation);
+      text, role, [&](std::string_view token) { tokens.emplace_back(token); }, version);
   return tokens;
 }
 

@@ -11,6 +11,7 @@
 
 #include "base/string_map.h"
 #include "model/payload/index.h"
+#include "model/text/text_version.h"
 
 namespace vectron {
 
@@ -20,7 +21,8 @@ namespace vectron {
 //
 // A word is a run of letters and digits or, for kWhitespace, a run of non-whitespace characters.
 // kMultilingual also uses ICU's dictionaries to segment scripts that are written without spaces,
-// such as Chinese, Japanese and Thai.
+// such as Chinese, Japanese and Thai. ICU has no Korean dictionary, so a Korean word keeps its
+// particles.
 //
 // Thread-safe.
 class TextAnalyzer {
@@ -32,11 +34,6 @@ class TextAnalyzer {
     // The sequence that phrase matching compares. Scripts without spaces yield single characters,
     // because their word boundaries depend on context.
     kPhrase,
-  };
-  // How kMultilingual tokenizes scripts without spaces.
-  enum class Segmentation : uint8_t {
-    kDictionary,  // compatible with stored BM25 vectors and old log entries
-    kWithNgrams,  // also finds words that the dictionary lacks; see ngrams.h
   };
   using Visit = absl::FunctionRef<void(std::string_view)>;
 
@@ -51,11 +48,12 @@ class TextAnalyzer {
 
   const TextAnalysis& analysis() const { return analysis_; }
 
-  // Visits the tokens in text order, except for n-grams. A token is valid until `visit` returns.
+  // Visits the tokens in text order, except for n-grams and the parts of compounds. A token is
+  // valid until `visit` returns.
   void ForEachToken(std::string_view text, Role role, Visit visit,
-                    Segmentation segmentation = Segmentation::kWithNgrams) const;
+                    TextVersion version = TextVersion::kCurrent) const;
   std::vector<std::string> Tokens(std::string_view text, Role role,
-                                  Segmentation segmentation = Segmentation::kWithNgrams) const;
+                                  TextVersion version = TextVersion::kCurrent) const;
 
  private:
   class Run;  // The state for tokenizing one text.

@@ -127,6 +127,16 @@ TEST(TextAnalyzerTest, SegmentsScriptsWithoutSpaces) {
   EXPECT_THAT(StoredTokens({}, "本日の日付は"), ElementsAre("本日の日付は"));
 }
 
+TEST(TextAnalyzerTest, SplitsKoreanWordsOnlyWhereTheScriptChanges) {
+  const TextAnalysis analysis{.tokenizer = Tokenizer::kMultilingual};
+  EXPECT_THAT(StoredTokens(analysis, "학교에서 API를"),
+              ElementsAre("학교에서", "api를", "api", "를"));
+  EXPECT_THAT(QueryTokens(analysis, "학교에서 API를"), ElementsAre("학교에서", "api를"));
+  const TextAnalyzer longer({.tokenizer = Tokenizer::kMultilingual, .min_token_len = 2});
+  EXPECT_THAT(longer.Tokens("3월", kStored), ElementsAre("3월"));
+  EXPECT_THAT(longer.Tokens("3월", kPhrase), ElementsAre("월"));
+}
+
 TEST(TextAnalyzerTest, IsThreadSafe) {
   const TextAnalyzer analyzer({.tokenizer = Tokenizer::kMultilingual, .stemmer = "english"});
   std::vector<std::thread> threads;

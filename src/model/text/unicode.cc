@@ -119,6 +119,36 @@ bool IsIdeographic(std::string_view text) {
   return true;
 }
 
+size_t CountHangul(std::string_view text) {
+  size_t count = 0;
+  while (!text.empty()) {
+    const UChar32 character = TakeCharacter(&text);
+    if (character >= 0xAC00 && character <= 0xD7A3) ++count;
+  }
+  return count;
+}
+
+std::string_view FoldGlyphVariants(std::string_view text, std::string* buffer) {
+  if (text.find('\xEF') == std::string_view::npos) return text;  // the first byte of all of them
+  UErrorCode error = U_ZERO_ERROR;
+  const icu::Normalizer2* const normalizer = icu::Normalizer2::getNFKDInstance(error);
+  VECTRON_CHECK(U_SUCCESS(error));
+  buffer->clear();
+  icu::UnicodeString parts;
+  while (!text.empty()) {
+    const std::string_view before = text;
+    const UChar32 character = TakeCharacter(&text);
+    const bool is_variant = (character >= 0xFB00 && character <= 0xFB06) ||
+                            (character >= 0xFF01 && character <= 0xFFDC);
+    if (is_variant && normalizer->getDecomposition(character, parts)) {
+      parts.toUTF8String(*buffer);
+    } else {
+      buffer->append(before.substr(0, before.size() - text.size()));
+    }
+  }
+  return *buffer;
+}
+
 std::string_view ComposeAccents(std::string_view text, std::string* buffer) {
   if (IsAscii(text)) return text;
   UErrorCode error = U_ZERO_ERROR;

@@ -25,7 +25,13 @@ bool IsWhiteSpace(int32_t character);
 bool IsOfSpacelessScript(int32_t character);
 // Whether all characters are ideographs, such as Chinese characters.
 bool IsIdeographic(std::string_view text);
+// Returns the number of Korean syllables.
+size_t CountHangul(std::string_view text);
 
+// Replaces full-width and half-width characters and Latin ligatures by their NFKD form, so "ＡＩ"
+// becomes "AI". The rest of NFKD would join "™" to its word and hide Thai words from the
+// dictionary. The result points into `text` or `*buffer`.
+std::string_view FoldGlyphVariants(std::string_view text, std::string* buffer);
 // Normalizes `text` to NFC, which composes accents with their letters. The result points into
 // `text` or `*buffer`.
 std::string_view ComposeAccents(std::string_view text, std::string* buffer);
