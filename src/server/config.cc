@@ -336,6 +336,10 @@ std::vector<Setting> ProcessSettings() {
          return OkStatus();
        },
        .show = [](const ServeConfig& config) { return ShowBytes(config.disk_reserve_bytes); }},
+      Count("compaction-delay-seconds-max",
+            "maximum number of seconds until a replica with deleted or overwritten data is due for "
+            "compaction; a higher value reduces disk writes for large replicas",
+            &ServeConfig::compaction_delay_seconds_max, 1, 30 * 86'400),
       {.name = "memory-limit-bytes",
        .value_name = "BYTES",
        .help = "memory limit of the process; writes that add data are rejected as usage approaches "

@@ -59,6 +59,7 @@ struct ServeConfig {
   int index_threads = 0;               // 0: one per core
   bool realtime_priority = false;      // SCHED_FIFO for Raft and peer threads
   uint64_t disk_reserve_bytes = 512ull << 20;
+  int compaction_delay_seconds_max = 300;
   uint64_t memory_limit_bytes = 0;  // 0: the cgroup limit or the physical memory
   Limits limits;
 

@@ -92,6 +92,7 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   worker::WorkerOptions options;
   options.dir = dir.shards_path();
   options.disk_reserve_bytes = config.disk_reserve_bytes;
+  options.compaction_delay_max = std::chrono::seconds(config.compaction_delay_seconds_max);
   options.limits = config.limits;
   options.store_open_files_max = files.store_open_files_max;
   options.search_concurrency = config.search_threads;

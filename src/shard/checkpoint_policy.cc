@@ -26,6 +26,16 @@ void CheckpointPolicy::AdvanceCheckpoint(TimePoint now) {
   wanted_since_.reset();
 }
 
+void CheckpointPolicy::ClearCheckpoint() {
+  MutexLock lock(mutex_);
+  checkpoint_.reset();
+}
+
+uint64_t CheckpointPolicy::CheckpointVectorCount() const {
+  MutexLock lock(mutex_);
+  return checkpoint_.has_value() ? checkpoint_->vector_count : 0;
+}
+
 void CheckpointPolicy::Request() {
   MutexLock lock(mutex_);
   requested_ = true;

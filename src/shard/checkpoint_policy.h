@@ -44,6 +44,10 @@ class CheckpointPolicy {
   void SetCheckpoint(const Observed& written, TimePoint now);
   // Records that the existing checkpoint was relabeled as current. Requires IsUnchanged.
   void AdvanceCheckpoint(TimePoint now);
+  // Records that the checkpoint was deleted.
+  void ClearCheckpoint();
+  // Returns the number of vectors in the checkpoint, or 0 if there is none.
+  uint64_t CheckpointVectorCount() const;
   // Requests a checkpoint so that the Raft log can be truncated.
   void Request();
 

@@ -6,6 +6,29 @@
 #include "shard/shard_state.h"
 
 namespace vectron::shard {
+namespace {
+
+// Deletes the current checkpoint if one with `vector_count` vectors fits only in its place. The
+// store must be flushed: it then holds everything up to checkpoint_applied, which stays valid.
+Status MakeRoomForCheckpoint(ShardState* state, uint64_t vector_count) {
+  const LogIndex applied(state->checkpoint_applied);
+  const uint64_t previous_count = state->checkpoint_policy.CheckpointVectorCount();
+  if (previous_count == 0) return OkStatus();
+  const StatusOr<uint64_t> previous_bytes = state->checkpoints.SizeBytes(applied);
+  if (!previous_bytes.ok()) return OkStatus();  // A corrupt checkpoint is about to be replaced.
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t free_bytes, state->store->database().FreeBytes());
+  const auto needed = static_cast<uint64_t>(static_cast<double>(*previous_bytes) /
+                                            static_cast<double>(previous_count) *
+                                            static_cast<double>(vector_count));
+  // The margin keeps the write from filling the disk, which the Raft log also needs.
+  if (free_bytes >= needed / 4 * 5 || free_bytes + *previous_bytes < needed) return OkStatus();
+  VECTRON_LOG_WARN("shard {}: deleting the index checkpoint to make room for the next one",
+                   state->shard_id.value());
+  state->checkpoint_policy.ClearCheckpoint();
+  return state->checkpoints.Remove(applied);
+}
+
+}  // namespace
 
 Checkpointer::Checkpointer(const ShardOptions& options, const ShardEnvironment& environment,
                            const StateHolder* states, BackgroundRunner* background)
@@ -31,7 +54,7 @@ void Checkpointer::RunFlushes() {
   }
 }
 
-Status Checkpointer::Checkpoint(CheckpointRule rule) {
+Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short) {
   MutexLock serial(mutex_);
   const std::shared_ptr<ShardState> state = states_.Shared();
   PointIndex::CutPtr cut;  // must be destroyed before `state`
@@ -52,6 +75,9 @@ Status Checkpointer::Checkpoint(CheckpointRule rule) {
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
   const LogIndex last(state->checkpoint_applied);
   if (cut != nullptr) {
+    if (when_short == WhenDiskIsShort::kDeletePrevious) {
+      VECTRON_RETURN_IF_ERROR(MakeRoomForCheckpoint(state.get(), observed.vector_count));
+    }
     VECTRON_RETURN_IF_ERROR(
         state->checkpoints.Write(*state->index, *cut, applied, bytes_per_second_max_));
     policy.SetCheckpoint(observed, clock_.Now());

@@ -20,6 +20,14 @@ enum class CheckpointRule {
   kIfDue,      // If it differs and CheckpointPolicy says that a checkpoint is due.
 };
 
+// What to do if the disk has no room for a new checkpoint beside the previous one.
+enum class WhenDiskIsShort {
+  kKeepPrevious,  // The write may fail.
+  // Delete it first. After a crash during the write, the index is rebuilt from the store, which is
+  // slow but loses nothing.
+  kDeletePrevious,
+};
+
 // Makes a shard's applied entries durable by flushing the store and checkpointing the vector index.
 // This advances Shard::DurableIndex, up to which the Raft log may be truncated.
 //
@@ -36,7 +44,8 @@ class Checkpointer {
 
   // Flushes the store and writes a checkpoint according to `rule`. If none is written and the index
   // is unchanged, relabels the last one as current. The caller must not hold the apply mutex.
-  Status Checkpoint(CheckpointRule rule);
+  Status Checkpoint(CheckpointRule rule,
+                    WhenDiskIsShort when_short = WhenDiskIsShort::kKeepPrevious);
   // Requests Checkpoint(kIfDue) in the background. If another kind of background task is running,
   // the request stays pending until the next call.
   void StartFlush();

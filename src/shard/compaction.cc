@@ -41,7 +41,7 @@ Status Compaction::Run() {
   }
   // Checkpoint first: until then, a restart would need the memory that was just freed. If the disk
   // is too full, purging the store may free enough space for the next attempt.
-  Status status = checkpointer_.Checkpoint(rule);
+  Status status = checkpointer_.Checkpoint(rule, WhenDiskIsShort::kDeletePrevious);
   if (!garbage_.empty()) status.Update(PurgeStore());
   VECTRON_RETURN_IF_ERROR(CheckActive());
   return state_->RecordIfCorrupt(status);

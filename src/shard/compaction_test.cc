@@ -6,6 +6,7 @@
 #include <thread>
 
 #include "base/atomic_file.h"
+#include "base/testing/file_size_limit.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
@@ -110,6 +111,30 @@ TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
   EXPECT_TRUE(search() == expected);
   EXPECT_LT(shard_->Stats().index_bytes, full_bytes / 2);
   ExpectEqualToModel();
+}
+
+TEST_F(CompactionTest, LosesNothingIfItFailsAfterDeletingTheCheckpointForSpace) {
+  Start();
+  Fill(300);
+  MakeDurable();
+  ASSERT_TRUE(Write(DeletePoints{{PointId(7)}}).ok());
+  MakeDurable();
+  const std::string checkpoints = StateDir() + "/index";
+  ASSERT_FALSE(std::filesystem::is_empty(checkpoints));
+  {
+    // The disk has room only in place of the checkpoint, and writing the new one fails.
+    disk_.SetFreeBytesHook([] { return uint64_t{1'000}; });
+    const testing::ScopedFileSizeLimit limit(1'000);
+    std::atomic<bool> cancelled = false;
+    EXPECT_FALSE(Compaction(shard_.get(), &cancelled).Run().ok());
+    disk_.SetFreeBytesHook(nullptr);
+  }
+  EXPECT_TRUE(std::filesystem::is_empty(checkpoints));
+  LosePower();
+  Start();
+  ExpectEqualToModel();
+  Compact();
+  EXPECT_TRUE(shard_->garbage().empty());
 }
 
 TEST_F(CompactionTest, KeepsConcurrentWrites) {

@@ -127,6 +127,15 @@ Status IndexCheckpoints::Advance(LogIndex from, LogIndex applied) {
   return Publish(temporary, applied, std::move(files));
 }
 
+StatusOr<uint64_t> IndexCheckpoints::SizeBytes(LogIndex applied) const {
+  VECTRON_ASSIGN_OR_RETURN(const auto manifest, ReadManifest(PathOf(applied)));
+  uint64_t size_bytes = 0;
+  for (const auto& file : manifest.files()) size_bytes += file.size_bytes();
+  return size_bytes;
+}
+
+Status IndexCheckpoints::Remove(LogIndex applied) { return storage::RemoveTree(PathOf(applied)); }
+
 Status IndexCheckpoints::Publish(const std::string& temporary, LogIndex applied,
                                  std::vector<std::string> files) {
   vectron::internal::IndexManifest manifest;

@@ -36,6 +36,10 @@ class IndexCheckpoints {
   // Relabels the checkpoint at `from` as `applied`. The index must not have changed in between.
   Status Advance(LogIndex from, LogIndex applied);
 
+  // Returns the total size of the files of the checkpoint at `applied`.
+  StatusOr<uint64_t> SizeBytes(LogIndex applied) const;
+  Status Remove(LogIndex applied);
+
  private:
   std::string PathOf(LogIndex applied) const;
   // Returns the complete checkpoints, newest first, and removes incomplete ones.

@@ -6,6 +6,7 @@ vectron_library(vectron_storage
     file_scrub.cc
     files.cc
     open_file_shares.cc
+    purge.cc
     rocks_logger.cc
     rocks_status.cc
     shared_resources.cc

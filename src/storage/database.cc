@@ -19,6 +19,7 @@
 #include "storage/database_options.h"
 #include "storage/file_corruption.h"
 #include "storage/open_file_shares.h"
+#include "storage/purge.h"
 #include "storage/rocks_status.h"
 
 namespace vectron::storage {
@@ -545,32 +546,8 @@ Status Database::CompactRange(Family family, std::string_view begin, std::string
 }
 
 Status Database::Purge(Family family, std::atomic<bool>* cancelled) {
-  using Properties = rocksdb::DB::Properties;
   rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
-  if (handle == nullptr) return OkStatus();
-  const auto bytes = [&](const std::string& name) { return IntProperty(db_.get(), handle, name); };
-  rocksdb::CompactRangeOptions options;
-  options.exclusive_manual_compaction = false;
-  options.canceled = cancelled;
-  const auto compact = [&](uint64_t blob_bytes) -> Status {
-    // Include a margin, because a compaction that runs out of space stops all writes to the
-    // database.
-    const uint64_t needed = (bytes(Properties::kLiveSstFilesSize) + blob_bytes) / 4 * 5;
-    VECTRON_ASSIGN_OR_RETURN(const uint64_t free_bytes, FreeBytes());
-    if (free_bytes >= needed)
-      return FromRocks(db_->CompactRange(options, handle, nullptr, nullptr));
-    return MakeError(Reason::kDiskFull,
-                     fmt::format("compacting {} needs {} free bytes, the disk has {}", options_.dir,
-                                 needed, free_bytes));
-  };
-  // The first pass rewrites no blobs. It drops blob files without live values, measures the rest,
-  // and moves all tables to the last level, where the second pass is certain to rewrite them.
-  VECTRON_RETURN_IF_ERROR(compact(0));
-  options.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForce;
-  options.blob_garbage_collection_policy = rocksdb::BlobGarbageCollectionPolicy::kForce;
-  options.blob_garbage_collection_age_cutoff = 1.0;
-  const uint64_t blob_bytes = bytes(Properties::kLiveBlobFileSize);
-  return compact(blob_bytes - std::min(blob_bytes, bytes(Properties::kLiveBlobFileGarbageSize)));
+  return handle == nullptr ? OkStatus() : PurgeFamily(db_.get(), handle, cancelled);
 }
 
 uint64_t Database::LatestSequence() const { return db_->GetLatestSequenceNumber(); }

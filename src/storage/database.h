@@ -278,10 +278,10 @@ class Database {
   Status DropFilesInRange(Family family, std::string_view begin, std::string_view end);
   // Compacts the range [begin, end). An empty key means unbounded.
   Status CompactRange(Family family, std::string_view begin, std::string_view end);
-  // Rewrites all table and blob files of the family to drop deleted and overwritten values, except
-  // those still visible to a snapshot. Slow, so call it from a background thread. Setting
-  // `cancelled` aborts it. Returns DISK_FULL, before filling the disk, if there is not enough space
-  // to rewrite the live values.
+  // Removes the family's deleted and overwritten values from its files, except those still visible
+  // to a snapshot. Slow, so call it from a background thread. Setting `cancelled` aborts it. Works
+  // in steps, so it needs at most about 400 MiB of free space whatever the family's size. Returns
+  // DISK_FULL, before filling the disk, if a step does not fit.
   Status Purge(Family family, std::atomic<bool>* cancelled);
   // Returns the latest sequence number, which increases with every write.
   uint64_t LatestSequence() const;

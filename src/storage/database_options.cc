@@ -68,6 +68,7 @@ rocksdb::ColumnFamilyOptions ToRocksOptions(const FamilyOptions& family,
   rocks.level_compaction_dynamic_level_bytes = true;
   rocks.target_file_size_base = 32 << 20;
   rocks.max_bytes_for_level_base = 128 << 20;
+  rocks.max_compaction_bytes = kCompactionBytesMax;
   rocks.compression = rocksdb::kNoCompression;
   if (family.blob_bytes_min > 0) {
     rocks.enable_blob_files = true;

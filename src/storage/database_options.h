@@ -2,11 +2,16 @@
 
 #include <rocksdb/options.h>
 
+#include <cstdint>
 #include <memory>
 
 #include "storage/database.h"
 
 namespace vectron::storage {
+
+// The input size of one table compaction, and so the disk space that it needs temporarily.
+// RocksDB's default of 800 MiB would exceed the disk reserve.
+inline constexpr uint64_t kCompactionBytesMax = 128 << 20;
 
 // Converts our options to RocksDB's. Used only by Database.
 rocksdb::DBOptions ToRocksOptions(const DatabaseOptions& options);

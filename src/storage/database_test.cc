@@ -378,6 +378,80 @@ TEST_F(DatabaseTest, PurgeReclaimsBlobGarbage) {
   EXPECT_EQ(Read(*db, kVectors, "key0"), "<none>");
 }
 
+class PurgeTest : public DatabaseTest {
+ protected:
+  static constexpr int kFileCount = 10;
+  static constexpr int kValuesPerFile = 100;
+
+  // Creates blob files of about 100 kB. Neighboring keys are in different files.
+  void SetUp() override {
+    db_ = Open(Durability::kFlush);
+    for (int file = 0; file < kFileCount; ++file) {
+      for (int i = 0; i < kValuesPerFile; ++i) {
+        ASSERT_TRUE(Put(*db_, kVectors, KeyOf(file, i), std::string(1000, 'a')).ok());
+      }
+      ASSERT_TRUE(db_->Flush().ok());
+    }
+    ASSERT_TRUE(db_->Purge(kVectors, nullptr).ok());
+  }
+
+  static std::string KeyOf(int file, int i) { return std::to_string(i * kFileCount + file); }
+
+  void DeleteOneFrom(int file) {
+    WriteBatch batch(*db_);
+    batch.Delete(kVectors, KeyOf(file, 0));
+    ASSERT_TRUE(db_->Write(batch).ok());
+  }
+
+  // Returns the number of the current files that a purge replaces.
+  int CountReplacedByPurge(bool is_blob) {
+    std::set<uint64_t> numbers;
+    const std::vector<StoredFile> before = db_->ListFiles().value();
+    for (const StoredFile& file : before) {
+      if (file.is_blob == is_blob) numbers.insert(file.number);
+    }
+    EXPECT_EQ(db_->Purge(kVectors, nullptr), OkStatus());
+    const std::vector<StoredFile> after = db_->ListFiles().value();
+    for (const StoredFile& file : after) numbers.erase(file.number);
+    return static_cast<int>(numbers.size());
+  }
+
+  std::unique_ptr<Database> db_;
+};
+
+TEST_F(PurgeTest, SkipsFilesWithoutGarbage) {
+  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/false), 0);
+  DeleteOneFrom(1);
+  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/true), 2);
+  EXPECT_EQ(db_->Stats().blob_garbage_bytes, 0u);
+}
+
+TEST_F(PurgeTest, RemovesValuesThatASnapshotOnceProtected) {
+  auto snapshot = db_->NewSnapshot();
+  DeleteOneFrom(0);
+  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/true), 0);
+  snapshot.reset();
+  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/true), 1);
+}
+
+TEST_F(PurgeTest, NeedsSpaceForOneBlobFileOnly) {
+  for (int file = 0; file < kFileCount; ++file) DeleteOneFrom(file);
+  ASSERT_TRUE(db_->Flush().ok());
+  disk_.SetFreeBytesHook([] { return uint64_t{90'000}; });
+  EXPECT_EQ(ReasonOf(db_->Purge(kVectors, nullptr)), Reason::kDiskFull);
+  // The free space is checked before each step.
+  const auto check_count = std::make_shared<std::atomic<int>>(0);
+  disk_.SetFreeBytesHook([check_count] {
+    ++*check_count;
+    return uint64_t{250'000};
+  });
+  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/true), kFileCount);
+  EXPECT_GE(check_count->load(), kFileCount);
+  EXPECT_EQ(db_->Stats().blob_garbage_bytes, 0u);
+  EXPECT_EQ(Read(*db_, kVectors, KeyOf(3, 0)), "<none>");
+  EXPECT_EQ(Read(*db_, kVectors, KeyOf(3, 1)), std::string(1000, 'a'));
+}
+
 TEST_F(DatabaseTest, SharedResourcesCountWrittenBytes) {
   const auto resources = Resources();
   auto db = *Database::Open(Options(Durability::kFlush), resources);

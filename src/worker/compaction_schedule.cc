@@ -1,7 +1,6 @@
 #include "worker/compaction_schedule.h"
 
 #include <algorithm>
-#include <cmath>
 #include <utility>
 
 namespace vectron::worker {
@@ -11,7 +10,7 @@ namespace {
 constexpr std::chrono::seconds kQuietTime{10};
 constexpr std::chrono::seconds kQuietTimeWhenFull{1};
 constexpr std::chrono::seconds kDelay{60};
-// Bounds the average write rate that a trickle of deletes causes.
+// Bounds the average write rate that a trickle of deletes causes, until the maximum delay applies.
 constexpr uint64_t kRewrittenBytesPerSecond = 1 << 20;
 // Smaller stores free too little space to be urgent.
 constexpr uint64_t kSmallStoreBytes = 4 << 20;
@@ -30,21 +29,20 @@ double GarbageFraction(const CompactionSchedule::Observed& replica) {
 
 }  // namespace
 
-bool CompactionSchedule::IsDue(const Observed& replica, TimePoint now) {
+bool CompactionSchedule::IsDue(const Observed& replica, TimePoint now, Duration delay_max) {
   if (garbage_.empty()) first_seen_ = now;
   if (std::exchange(garbage_, replica.garbage) != replica.garbage) last_grown_ = now;
   if (garbage_.empty()) return false;
-  const double fraction = GarbageFraction(replica);
-  const bool frees_much = replica.store_bytes >= kSmallStoreBytes && fraction >= kLargeFraction;
+  const Duration waited = now - first_seen_;
+  if (waited >= delay_max) return true;
+  const bool frees_much =
+      replica.store_bytes >= kSmallStoreBytes && GarbageFraction(replica) >= kLargeFraction;
   if (replica.is_memory_full || frees_much) {
     const Duration quiet = replica.is_memory_full ? kQuietTimeWhenFull : kQuietTime;
-    return now - last_grown_ >= quiet || now - first_seen_ >= kDelay;
+    return now - last_grown_ >= quiet || waited >= kDelay;
   }
   const std::chrono::seconds paced(replica.store_bytes / kRewrittenBytesPerSecond);
-  // Halving the garbage fraction quadruples the delay.
-  const auto by_yield = kDelay * std::pow(kLargeFraction / fraction, 2);
-  const Duration waited = now - first_seen_;
-  return waited >= kDelay && (waited >= paced || waited >= by_yield);
+  return waited >= kDelay && waited >= paced;
 }
 
 }  // namespace vectron::worker

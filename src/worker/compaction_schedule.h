@@ -7,9 +7,9 @@
 
 namespace vectron::worker {
 
-// Decides when a replica is due for compaction. A compaction rewrites the whole replica, so it runs
-// promptly only if it frees a lot of space, and otherwise after a delay that grows with the
-// replica's size. All garbage is eventually reclaimed. Not thread-safe.
+// Decides when a replica is due for compaction. A compaction may rewrite the whole replica, so it
+// runs promptly only if it frees a lot of space, and otherwise after a delay that grows with the
+// replica's size, up to a limit. Not thread-safe.
 class CompactionSchedule {
  public:
   struct Observed {
@@ -19,8 +19,9 @@ class CompactionSchedule {
     bool is_memory_full = false;
   };
 
-  // Call every few seconds. Use a new schedule after each compaction.
-  bool IsDue(const Observed& replica, TimePoint now);
+  // Call every few seconds. Use a new schedule after each compaction. Garbage is due at the latest
+  // `delay_max` after it was first seen.
+  bool IsDue(const Observed& replica, TimePoint now, Duration delay_max);
 
  private:
   shard::Garbage garbage_;

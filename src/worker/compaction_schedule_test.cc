@@ -5,14 +5,16 @@
 namespace vectron::worker {
 namespace {
 
-// Returns the seconds until a replica with 1 GiB and a million vectors is due, or -1 if that takes
-// more than a day.
-int SecondsUntilDue(uint64_t deleted, uint64_t deleted_per_second, bool is_memory_full = false) {
+// Returns the seconds until a replica with a million vectors is due, or -1 if that takes more than
+// a day.
+int SecondsUntilDue(uint64_t deleted, uint64_t deleted_per_second, bool is_memory_full = false,
+                    uint64_t store_bytes = 1 << 30, Duration delay_max = std::chrono::minutes(5)) {
   CompactionSchedule schedule;
   CompactionSchedule::Observed replica{
-      {.vector_count = deleted}, 1'000'000, 1 << 30, is_memory_full};
+      {.vector_count = deleted}, 1'000'000, store_bytes, is_memory_full};
   for (int second = 0; second < 86'400; ++second) {
-    if (schedule.IsDue(replica, TimePoint() + std::chrono::seconds(1000 + second))) return second;
+    const TimePoint now = TimePoint() + std::chrono::seconds(1000 + second);
+    if (schedule.IsDue(replica, now, delay_max)) return second;
     replica.garbage.vector_count += deleted_per_second;
   }
   return -1;
@@ -25,12 +27,16 @@ TEST(CompactionSchedule, MuchGarbageIsDueSoonEvenIfDeletesContinue) {
   EXPECT_EQ(SecondsUntilDue(300'000, 1), 60);
 }
 
-TEST(CompactionSchedule, TenPercentGarbageIsDueWithinMinutes) {
-  EXPECT_NEAR(SecondsUntilDue(111'111, 0), 240, 1);
+TEST(CompactionSchedule, AnyGarbageIsDueWithinTheMaximumDelay) {
+  for (const uint64_t deleted : {1, 10'000, 111'111}) {
+    EXPECT_EQ(SecondsUntilDue(deleted, 1, false, uint64_t{100} << 30), 300);
+  }
+  EXPECT_EQ(SecondsUntilDue(1, 0, false, 1 << 30, std::chrono::seconds(5)), 5);
 }
 
 TEST(CompactionSchedule, OneDeleteWaitsUnlessMemoryIsFull) {
-  EXPECT_EQ(SecondsUntilDue(1, 0), 1024);
+  EXPECT_EQ(SecondsUntilDue(1, 0, false, 1 << 20), 60);
+  EXPECT_EQ(SecondsUntilDue(1, 0, false, 1 << 30, std::chrono::hours(1)), 1024);
   EXPECT_EQ(SecondsUntilDue(1, 0, true), 1);
 }
 

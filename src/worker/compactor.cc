@@ -49,8 +49,9 @@ struct Compactor::Job {
   Status status;
 };
 
-Compactor::Compactor(const Environment& environment)
+Compactor::Compactor(const Environment& environment, Duration delay_max)
     : environment_(environment),
+      delay_max_(delay_max),
       completed_(CompactionCounter(environment.metrics, "completed")),
       failed_(CompactionCounter(environment.metrics, "failed")),
       with_garbage_(prometheus::BuildGauge()
@@ -101,7 +102,9 @@ void Compactor::Tick() {
         .vector_count = stats.indexed_vector_count + stats.unindexed_vector_count,
         .store_bytes = stats.store_bytes + hosted->shard->StoreStats().memtable_bytes,
         .is_memory_full = is_memory_full};
-    if (!replica.due_since && replica.schedule.IsDue(observed, now)) replica.due_since = now;
+    if (!replica.due_since && replica.schedule.IsDue(observed, now, delay_max_)) {
+      replica.due_since = now;
+    }
     has_work |= replica.due_since.has_value();
   }
   with_garbage_.Set(static_cast<double>(replicas_.size()));

@@ -32,7 +32,8 @@ class Compactor {
     MetricsRegistry* metrics = nullptr;
   };
 
-  explicit Compactor(const Environment& environment);
+  // See CompactionSchedule::IsDue for `delay_max`.
+  Compactor(const Environment& environment, Duration delay_max);
   ~Compactor();
 
   // Starts compactions that are due and cancels those no longer needed. Call about once a second.
@@ -57,6 +58,7 @@ class Compactor {
   bool IsWanted(const Job& job) const;
 
   const Environment environment_;
+  const Duration delay_max_;
   prometheus::Counter& completed_;
   prometheus::Counter& failed_;
   prometheus::Gauge& with_garbage_;

@@ -134,7 +134,8 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
       environment_(environment),
       resources_(std::make_shared<storage::SharedResources>(ResourceOptions(options))),
       compactor_({environment.clock, &table_, environment.host, resources_.get(),
-                  environment.memory, environment.metrics}),
+                  environment.memory, environment.metrics},
+                 options.compaction_delay_max),
       scrubber_(
           {options.scrub_bytes_per_second_max, options.scrub_first_delay, options.scrub_interval},
           &table_, &background_, environment.clock),

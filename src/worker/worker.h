@@ -55,6 +55,9 @@ struct WorkerOptions {
   // Free space that writes must leave on the file system (base/disk_space.h).
   uint64_t disk_reserve_bytes = 512ull << 20;
 
+  // The longest that deleted data waits until its replica is due for compaction.
+  std::chrono::seconds compaction_delay_max{300};
+
   // Background verification of the shards' files. See Scrubber.
   uint64_t scrub_bytes_per_second_max = 32 << 20;
   std::chrono::milliseconds scrub_first_delay{10'000};

@@ -227,6 +227,16 @@ def test_an_idle_node_reclaims_deleted_and_dropped_data(make_server):
     wait_for(lambda: not file_types_holding(dropping, secret(1)))
 
 
+def test_one_deleted_point_is_erased_within_the_maximum_delay(make_server):
+    node = make_server("--compaction-delay-seconds-max", "1").start()
+    create(node, "c", size=2)
+    put_texts(node, "c", [secret(i) for i in range(100)])
+    assert file_types_holding(node, secret(0))
+    delete(node, [0], "c")
+    wait_for(lambda: not file_types_holding(node, secret(0)), timeout_s=50)
+    assert file_types_holding(node, secret(1))
+
+
 def test_compact_erases_payloads_everywhere_or_names_the_missing_replica(cluster):
     node, _, absent = cluster.nodes
     texts = [secret(0), secret(1, 5000), secret(2), secret(3, 5000), secret(4)]

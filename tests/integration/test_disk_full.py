@@ -4,6 +4,7 @@ Writes are rejected with a clear error, reads continue, space can be freed, and 
 automatically. This also holds across restarts and with no free space at all.
 """
 
+import functools
 import os
 import shutil
 import subprocess
@@ -190,6 +191,31 @@ def test_growth_is_rejected_before_deletes_and_drops(full_server):
     ballast.leave_free(RESERVE + 12 * MIB)
     eventually(model.write, 200)
     model.check()
+
+
+def test_deleting_points_frees_space_without_room_for_a_copy(small_disk, make_server):
+    server = make_server("--disk-reserve-bytes", "64MiB", data_dir=small_disk / "data").start()
+    count, dimension = 3000, 4096  # 47 MiB in the store, and as much in the index checkpoint
+    config = {
+        "vectors": {"size": dimension, "distance": "Euclid"},
+        "hnsw_config": {"m": 4, "ef_construct": 8},
+    }
+    assert server.http("PUT", "/collections/c", config)[0] == 200
+    zeros = [0] * (dimension - 1)
+    for first in range(0, count, 100):
+        points = [{"id": i, "vector": [i + 0.5, *zeros]} for i in range(first, first + 100)]
+        upsert = functools.partial(server.http, "PUT", "/collections/c/points", {"points": points})
+        eventually(upsert, 200)
+    server.admin("compact", "--collection", "c")
+    Ballast(small_disk).leave_free(36 * MIB)
+
+    tenth = {"points": list(range(0, count, 10))}
+    assert server.http("POST", "/collections/c/points/delete", tenth)[0] == 200
+    server.admin("compact", "--collection", "c")
+    assert free_bytes(small_disk) > 42 * MIB
+    server.kill9()
+    server.start()
+    assert server.http("POST", "/collections/c/points/count", {})[1]["result"]["count"] == 2700
 
 
 @pytest.mark.parametrize("available_bytes", [RESERVE // 2, RESERVE // 8, 0])

@@ -151,6 +151,10 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
       *free_bytes = 0;
       return IOStatus::OK();
     }
+    if (free_bytes_hook_) {
+      *free_bytes = free_bytes_hook_();
+      return IOStatus::OK();
+    }
     return FileSystemWrapper::GetFreeSpace(path, options, free_bytes, debug);
   }
 
@@ -162,6 +166,10 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
 
   void SetGetFileSizeHook(std::function<void(const std::string&)> get_file_size_hook) {
     get_file_size_hook_ = std::move(get_file_size_hook);
+  }
+
+  void SetFreeBytesHook(std::function<uint64_t()> free_bytes_hook) {
+    free_bytes_hook_ = std::move(free_bytes_hook);
   }
 
   void LoseUnsynced() {
@@ -179,6 +187,7 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
  private:
   DiskState disk_;
   std::function<void(const std::string&)> get_file_size_hook_;
+  std::function<uint64_t()> free_bytes_hook_;
 };
 
 FaultyDisk::FaultyDisk()
@@ -190,6 +199,9 @@ void FaultyDisk::SetFull(bool full) { file_system_->disk().full.store(full); }
 void FaultyDisk::SetGetFileSizeHook(
     std::function<void(const std::string& path)> get_file_size_hook) {
   file_system_->SetGetFileSizeHook(std::move(get_file_size_hook));
+}
+void FaultyDisk::SetFreeBytesHook(std::function<uint64_t()> free_bytes_hook) {
+  file_system_->SetFreeBytesHook(std::move(free_bytes_hook));
 }
 void FaultyDisk::CutPower() { file_system_->disk().power_off.store(true); }
 

@@ -2,6 +2,7 @@
 
 #include <rocksdb/env.h>
 
+#include <cstdint>
 #include <functional>
 #include <memory>
 #include <string>
@@ -20,6 +21,8 @@ class FaultyDisk {
 
   // While the disk is full, every write fails with NoSpace and the free space is reported as 0.
   void SetFull(bool full);
+  // Sets a function that supplies the reported free space. Set it only while nothing writes.
+  void SetFreeBytesHook(std::function<uint64_t()> free_bytes_hook);
 
   // Sets a hook that is called with the path before each GetFileSize. Set it only while no database
   // is open.

@@ -1,0 +1,147 @@
+#include "storage/purge.h"
+
+#include <fmt/format.h>
+#include <rocksdb/db.h>
+#include <rocksdb/env.h>
+
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "storage/database_options.h"
+#include "storage/rocks_status.h"
+
+namespace vectron::storage {
+namespace {
+
+// Purges a family in three phases, each of which skips the files that it need not rewrite:
+//
+// 1. Merge all levels into the last, so that deletions meet the values that they hide.
+// 2. Rewrite the tables that may still hold hidden values, which a snapshot once protected.
+// 3. Move the live values out of the blob files with garbage, as many files at a time as fit.
+//
+// Every step is a complete RocksDB compaction, so a purge that fails keeps the space that it freed.
+class Purger {
+ public:
+  Purger(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family, std::atomic<bool>* cancelled)
+      : db_(db), family_(family) {
+    options_.exclusive_manual_compaction = false;
+    options_.canceled = cancelled;
+  }
+
+  Status Run() {
+    const uint64_t sequence = db_->GetLatestSequenceNumber();
+    VECTRON_RETURN_IF_ERROR(SpareBytes(Files(), 0).status());
+    VECTRON_RETURN_IF_ERROR(Convert(db_->CompactRange(options_, family_, nullptr, nullptr)));
+
+    // RocksDB zeroes the sequence number of an entry once no older version of its key can exist.
+    options_.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForce;
+    VECTRON_RETURN_IF_ERROR(RewriteTables(Files(), [&](const rocksdb::SstFileMetaData& table) {
+      return table.largest_seqno > 0 && table.smallest_seqno <= sequence;
+    }));
+    return PurgeBlobs();
+  }
+
+ private:
+  Status PurgeBlobs() {
+    options_.blob_garbage_collection_policy = rocksdb::BlobGarbageCollectionPolicy::kForce;
+    const rocksdb::ColumnFamilyMetaData initial = Files();
+    if (initial.blob_files.empty()) return OkStatus();
+    // Garbage in later files comes from concurrent writes, and could keep this loop running.
+    const uint64_t newest = initial.blob_files.back().blob_file_number;
+    for (uint64_t oldest = 0;;) {
+      const rocksdb::ColumnFamilyMetaData files = Files();
+      const std::vector<rocksdb::BlobMetaData>& blobs = files.blob_files;  // oldest first
+      // RocksDB can collect only the oldest files, so clean ones before a dirty one are moved too.
+      size_t count = 0;
+      for (size_t i = 0; i < blobs.size() && blobs[i].blob_file_number <= newest; ++i) {
+        if (blobs[i].garbage_blob_count > 0) count = i + 1;
+      }
+      if (count == 0) return OkStatus();
+      if (blobs.front().blob_file_number == oldest) {
+        return MakeError(Reason::kUnavailable,
+                         fmt::format("compacting {} did not remove {}", db_->GetName(),
+                                     blobs.front().blob_file_name));
+      }
+      oldest = blobs.front().blob_file_number;
+      VECTRON_RETURN_IF_ERROR(CollectOldestBlobs(files, count));
+    }
+  }
+
+  // Empties at least one and at most `count_max` of the oldest blob files.
+  Status CollectOldestBlobs(const rocksdb::ColumnFamilyMetaData& files, size_t count_max) {
+    const std::vector<rocksdb::BlobMetaData>& blobs = files.blob_files;
+    const auto live_bytes = [&](size_t i) {
+      return blobs[i].total_blob_bytes - blobs[i].garbage_blob_bytes;
+    };
+    VECTRON_ASSIGN_OR_RETURN(const uint64_t spare_bytes, SpareBytes(files, live_bytes(0)));
+    // RocksDB takes the cutoff as a fraction of the files. Their number grows during the step, so
+    // it can move about twice as much as planned.
+    uint64_t room_bytes = spare_bytes / 3;
+    size_t count = 1;
+    while (count < count_max && live_bytes(count) <= room_bytes) room_bytes -= live_bytes(count++);
+    options_.blob_garbage_collection_age_cutoff =
+        std::min(1.0, (static_cast<double>(count) + 0.5) / static_cast<double>(blobs.size()));
+    const uint64_t last = blobs[count - 1].blob_file_number;
+    return RewriteTables(files, [last](const rocksdb::SstFileMetaData& table) {
+      return table.oldest_blob_file_number != 0 && table.oldest_blob_file_number <= last;
+    });
+  }
+
+  // Compacts the key range of each run of adjacent tables that satisfy `is_wanted`.
+  template <typename IsWanted>
+  Status RewriteTables(const rocksdb::ColumnFamilyMetaData& files, const IsWanted& is_wanted) {
+    for (const rocksdb::LevelMetaData& level : files.levels) {
+      const std::vector<rocksdb::SstFileMetaData>& tables = level.files;
+      for (auto end = tables.begin(); end != tables.end();) {
+        const auto begin = std::find_if(end, tables.end(), is_wanted);
+        if (begin == tables.end()) break;
+        // The tables of level 0 are not in key order.
+        end = level.level == 0 ? begin + 1 : std::find_if_not(begin, tables.end(), is_wanted);
+        const rocksdb::Slice first(begin->smallestkey);
+        const rocksdb::Slice last((end - 1)->largestkey);
+        VECTRON_RETURN_IF_ERROR(Convert(db_->CompactRange(options_, family_, &first, &last)));
+      }
+    }
+    return OkStatus();
+  }
+
+  // Returns the free space beyond what a step needs for its tables and `blob_bytes`, or DISK_FULL.
+  StatusOr<uint64_t> SpareBytes(const rocksdb::ColumnFamilyMetaData& files,
+                                uint64_t blob_bytes) const {
+    // A compaction may exceed its limit by one table and the tables that it overlaps.
+    const uint64_t table_bytes = std::min(files.size, 2 * kCompactionBytesMax);
+    // Include a margin, because a compaction that runs out of space stops all writes to the
+    // database.
+    const uint64_t needed = (table_bytes + blob_bytes) / 4 * 5;
+    uint64_t free_bytes = 0;
+    VECTRON_RETURN_IF_ERROR(Convert(db_->GetEnv()->GetFreeSpace(db_->GetName(), &free_bytes)));
+    if (free_bytes >= needed) return free_bytes - needed;
+    return MakeError(Reason::kDiskFull,
+                     fmt::format("compacting {} needs {} free bytes, the disk has {}",
+                                 db_->GetName(), needed, free_bytes));
+  }
+
+  rocksdb::ColumnFamilyMetaData Files() const {
+    rocksdb::ColumnFamilyMetaData files;
+    db_->GetColumnFamilyMetaData(family_, &files);
+    return files;
+  }
+
+  Status Convert(const rocksdb::Status& status) const {
+    return FromRocksStatus(status, db_->GetName());
+  }
+
+  rocksdb::DB* const db_;
+  rocksdb::ColumnFamilyHandle* const family_;
+  rocksdb::CompactRangeOptions options_;
+};
+
+}  // namespace
+
+Status PurgeFamily(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family,
+                   std::atomic<bool>* cancelled) {
+  return Purger(db, family, cancelled).Run();
+}
+
+}  // namespace vectron::storage
