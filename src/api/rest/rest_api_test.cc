@@ -234,7 +234,7 @@ TEST_F(RestApiTest, PointsRoundTrip) {
             R"([{"id":1}])");
   EXPECT_EQ(Result("POST", "/collections/c/points/count", R"({"exact":true})"), R"({"count":4})");
   EXPECT_EQ(Result("POST", "/collections/c/points/delete", R"({"points":[1,7]})"),
-            R"({"operation_id":2,"status":"completed"})");
+            R"({"operation_id":2,"status":"completed","changed_count":1})");
   EXPECT_EQ(Result("POST", "/collections/c/points/count", "{}"), R"({"count":3})");
 }
 

@@ -15,9 +15,8 @@ void WriteIds(std::string_view key, const std::vector<PointId>& ids, JsonWriter*
   json->End(']');
 }
 
-void WriteOperationResult(uint64_t operation, JsonWriter* json) {
-  json->Begin('{').Key("operation_id").Value(operation);
-  json->Key("status").Value("completed").End('}');
+void WriteOperationFields(uint64_t operation, JsonWriter* json) {
+  json->Key("operation_id").Value(operation).Key("status").Value("completed");
 }
 
 uint64_t OperationIdOf(const gateway::WriteReport& report) {
@@ -37,12 +36,16 @@ void AddSessionHeader(const CallPtr& call, const SessionToken& token) {
 void SendCompleted(const CallPtr& call, uint64_t operation) {
   std::string out;
   JsonWriter json(&out);
-  WriteOperationResult(operation, &json);
+  json.Begin('{');
+  WriteOperationFields(operation, &json);
+  json.End('}');
   call->SendOk(std::move(out));
 }
 
 void WriteCompleted(const gateway::WriteReport& report, JsonWriter* json) {
-  WriteOperationResult(OperationIdOf(report), json);
+  json->Begin('{');
+  WriteOperationFields(OperationIdOf(report), json);
+  json->Key("changed_count").Value(report.changed_count).End('}');
 }
 
 void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report) {
@@ -59,7 +62,10 @@ void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report) {
     json.End('}');
     return call->SendError(report.status, out);
   }
-  SendCompleted(call, OperationIdOf(report));
+  std::string out;
+  JsonWriter json(&out);
+  WriteCompleted(report, &json);
+  call->SendOk(std::move(out));
 }
 
 void WriteExplanations(const std::vector<gateway::SearchReport::Explanation>& explanations,

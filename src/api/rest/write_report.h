@@ -9,12 +9,12 @@ namespace vectron::api::rest {
 // Responds with {"operation_id":N,"status":"completed"}.
 void SendCompleted(const CallPtr& call, uint64_t operation);
 
-// Appends {"operation_id":N,"status":"completed"}, where N is the highest log index among the
-// shards that were written.
+// Appends {"operation_id":N,"status":"completed","changed_count":M}, where N is the highest log
+// index among the shards that were written. Qdrant has no changed_count, and its clients ignore it.
 void WriteCompleted(const gateway::WriteReport& report, JsonWriter* json);
 
-// Responds to a write with {"operation_id":N,"status":"completed"}, or with the error and the lists
-// of done, not done and unknown ids.
+// Responds to a write as WriteCompleted does, or with the error and the lists of done, not done and
+// unknown ids.
 void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report);
 
 // Adds the header Vectron-Session, unless the token is empty.

@@ -147,9 +147,12 @@ TEST_F(WriteRoutesTest, BatchAppliesOperationsInOrder) {
       {"overwrite_payload":{"payload":{"e":1},"filter":{"must":{"key":"a","match":{"value":1}}}}},
       {"update_vectors":{"points":[{"id":1,"vector":[5,5]}]}},
       {"delete_vectors":{"points":[2],"vector":[""]}}]})"),
-            R"([{"operation_id":1,"status":"completed"},{"operation_id":2,"status":"completed"},)"
-            R"({"operation_id":3,"status":"completed"},{"operation_id":4,"status":"completed"},)"
-            R"({"operation_id":5,"status":"completed"},{"operation_id":6,"status":"completed"}])");
+            R"([{"operation_id":1,"status":"completed","changed_count":2},)"
+            R"({"operation_id":2,"status":"completed","changed_count":2},)"
+            R"({"operation_id":3,"status":"completed","changed_count":1},)"
+            R"({"operation_id":4,"status":"completed","changed_count":1},)"
+            R"({"operation_id":5,"status":"completed","changed_count":1},)"
+            R"({"operation_id":6,"status":"completed","changed_count":1}])");
   EXPECT_EQ(Point(1), R"({"id":1,"payload":{"b":{"d":2}},"vector":[5,5]})");
   EXPECT_EQ(Point(2), R"({"id":2,"payload":{"e":1},"vector":{}})");
   EXPECT_EQ(Result("POST", "/collections/c/points/batch", R"({"operations":[]})"), "[]");

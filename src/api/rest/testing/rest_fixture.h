@@ -85,7 +85,7 @@ class RestFixture : public ::testing::Test {
       {{"id":3,"vector":[3,0]}},
       {{"id":"{}","vector":[9,0],"payload":null}}]}})",
                                  kUuid)),
-              R"({"operation_id":1,"status":"completed"})");
+              R"({"operation_id":1,"status":"completed","changed_count":4})");
   }
 
   MetricsRegistry registry_;
