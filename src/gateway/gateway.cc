@@ -49,7 +49,7 @@ class GatewayImpl final : public Gateway {
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
               Callback<RecordsReport> done) override;
   void Count(std::string collection, std::string filter, RequestOptions options,
-             Callback<uint64_t> done) override;
+             Callback<CountReport> done) override;
   void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                  Callback<AggregationReport> done) override;
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,
@@ -314,17 +314,19 @@ void GatewayImpl::Scroll(std::string collection, ScrollQuery query, Select selec
 }
 
 void GatewayImpl::Count(std::string collection, std::string filter, RequestOptions options,
-                        Callback<uint64_t> done) {
+                        Callback<CountReport> done) {
   options.deadline = ReadDeadline(options.deadline);
-  RunOperation(&core_, StatsOperation(std::move(collection), std::move(filter), std::move(options),
-                                      [reply = Metered(Operation::kCount, std::move(done))](
-                                          StatusOr<CollectionReport> report) mutable {
-                                        if (!report.ok()) return reply(report.status());
-                                        if (!report->failed_shards.empty()) {
-                                          return reply(report->failed_shards.front().second);
-                                        }
-                                        reply(report->stats.point_count);
-                                      }));
+  RunOperation(
+      &core_,
+      StatsOperation(std::move(collection), std::move(filter), std::move(options),
+                     [reply = Metered(Operation::kCount, std::move(done))](
+                         StatusOr<CollectionReport> report) mutable {
+                       if (!report.ok()) return reply(report.status());
+                       if (!report->failed_shards.empty()) {
+                         return reply(report->failed_shards.front().second);
+                       }
+                       reply(CountReport{report->stats.point_count, std::move(report->token)});
+                     }));
 }
 
 void GatewayImpl::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,

@@ -108,6 +108,11 @@ struct AggregationReport {
   ReportMemory memory = nullptr;
 };
 
+struct CountReport {
+  uint64_t count = 0;
+  SessionToken token;
+};
+
 struct RecordsReport {
   std::vector<Record> records;
   std::optional<PointId> next;  // Scrolls only: the start of the next page.
@@ -124,6 +129,7 @@ struct CollectionReport {
   std::vector<std::pair<ShardId, Status>> failed_shards;
   // The metadata that `info` is from, for further reads of the same client request.
   std::shared_ptr<CatalogSnapshot> catalog = nullptr;
+  SessionToken token = {};
 };
 
 // The content hash of each replica of a shard at one index of its log.
@@ -183,7 +189,7 @@ class Gateway {
                       RequestOptions options, Callback<RecordsReport> done) = 0;
   // `filter` has the format of SearchQuery::filter.
   virtual void Count(std::string collection, std::string filter, RequestOptions options,
-                     Callback<uint64_t> done) = 0;
+                     Callback<CountReport> done) = 0;
 
   virtual void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                          Callback<AggregationReport> done) = 0;

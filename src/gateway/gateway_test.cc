@@ -274,7 +274,7 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
   // Count fails instead of returning a total over the remaining shards.
   cluster_.Inject(corrupt_shard, {MakeError(Reason::kCorruption, "a file is corrupt")});
   const auto count = [&](auto done) { gateway_->Count(kName, "", {}, std::move(done)); };
-  EXPECT_EQ(ReasonOf(Await<uint64_t>(count).status()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(Await<CountReport>(count).status()), Reason::kCorruption);
   // A transient error fails the request instead of being listed as a failed shard.
   cluster_.Inject(corrupt_shard, {MakeError(Reason::kOverloaded, "busy")});
   EXPECT_EQ(ReasonOf(get().status()), Reason::kOverloaded);
@@ -283,7 +283,7 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
 TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
   StartingGateway front;
   const auto count = [&] {
-    return Await<uint64_t>([&](auto done) { front.Count(kName, "", {}, std::move(done)); });
+    return Await<CountReport>([&](auto done) { front.Count(kName, "", {}, std::move(done)); });
   };
   const Status early = count().status();
   EXPECT_EQ(ReasonOf(early), Reason::kStarting);
@@ -298,7 +298,7 @@ TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
   const auto done =
       Await<WriteReport>([&](auto done) { front.Write(kName, Line(0, 3), {}, std::move(done)); });
   EXPECT_TRUE(done->status.ok());
-  EXPECT_EQ(*count(), 3u);
+  EXPECT_EQ(count()->count, 3u);
 }
 
 TEST_F(GatewayTest, ChecksPlacementBeforeReturningCollectionNotFound) {

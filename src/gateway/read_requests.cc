@@ -549,6 +549,7 @@ void StatsOperation::Finish(Core&, const std::vector<Part<StatsOperation>*>& par
   CollectionReport report;
   report.info = *collection_.info;
   report.catalog = options.catalog;
+  report.token = TokenOf(parts);
   for (const Part<StatsOperation>* part : parts) {
     if (const Status& status = part->outcome.status(); !status.ok()) {
       // Corruption is persistent, so it is listed in the report instead of failing the request.

@@ -37,7 +37,7 @@ class StartingGateway final : public Gateway {
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
               Callback<RecordsReport> done) override;
   void Count(std::string collection, std::string filter, RequestOptions options,
-             Callback<uint64_t> done) override;
+             Callback<CountReport> done) override;
   void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                  Callback<AggregationReport> done) override;
   void Query(std::string collection, std::vector<QueryTree> queries, Select select,

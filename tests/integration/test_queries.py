@@ -235,6 +235,35 @@ def test_groups_over_grpc_support_lookup_and_payload_selection(db, v1):
         assert json.loads(group.lookup.payload) == {"n": value}
 
 
+def test_grpc_validates_a_selection_before_it_reads(db, v1):
+    # A read would fail for another reason, because the collection does not exist.
+    select = {"payload": True, "payload_include": ["a..b"]}
+    nearest = {"nearest": {"vector": {"id": {"number": 7}}}}
+    groups = {"group_by": "group", "query": nearest}
+    for call, request, fields in (
+        (db.GetVectors, v1.GetVectorsRequest, {"ids": [{"number": 1}], "select": select}),
+        (db.Scroll, v1.ScrollRequest, {"limit": 1, "select": select}),
+        (db.QueryPoints, v1.QueryPointsRequest, {"queries": [nearest], "select": select}),
+        (db.QueryGroups, v1.QueryGroupsRequest, groups | {"select": select}),
+        (db.QueryGroups, v1.QueryGroupsRequest, groups | {"lookup": {"select": select}}),
+    ):
+        with pytest.raises(grpc.RpcError, match="payload_include"):
+            call(request(collection="missing", **fields))
+
+
+def test_grpc_rejects_a_negative_radius(db, v1):
+    circle = {"center": {"lat": 0, "lon": 0}, "radius_m": -1}
+    outside = {"must_not": [{"field": {"path": "place", "geo_circle": circle}}]}
+    with pytest.raises(grpc.RpcError, match="radius is -1"):
+        db.Count(v1.CountRequest(collection="c4", filter=outside))
+
+
+def test_count_over_grpc_returns_the_session_token(db, v1):
+    counted = db.Count(v1.CountRequest(collection="c4")).token
+    assert counted.ByteSize() > 0
+    assert counted == db.Scroll(v1.ScrollRequest(collection="c4", limit=1)).token
+
+
 def test_distance_matrix_over_grpc_matches_rest(rest, db, v1):
     rows = db.DistanceMatrix(
         v1.DistanceMatrixRequest(collection="c4", vector_name="dense", sample_count=200)

@@ -10,7 +10,6 @@
 #include "gateway/decode_budget.h"
 #include "model/payload/index_message.h"
 #include "model/payload/uuid.h"
-#include "model/select.h"
 #include "model/text/analysis_json.h"
 #include "model/validation.h"
 
@@ -278,21 +277,6 @@ StatusOr<std::vector<PayloadPath>> ToPaths(const RepeatedPtrField<std::string>& 
     paths.push_back(*std::move(path));
   }
   return paths;
-}
-
-Select ToSelect(const v1::Select& select) {
-  Select selected;
-  // PayloadProjection reports invalid paths.
-  if (auto paths = ToPaths(select.payload_include(), "payload_include"); paths.ok())
-    selected = SelectPaths(*std::move(paths));
-  if (auto paths = ToPaths(select.payload_exclude(), "payload_exclude"); paths.ok())
-    selected.payload_exclude = *std::move(paths);
-  // With both, exclusions refer to the included payload, so they cannot be applied first.
-  if (!selected.payload_include.empty()) selected.payload_exclude.clear();
-  selected.payload = select.payload();
-  selected.vectors = select.vectors();
-  selected.vector_names = {select.vector_names().begin(), select.vector_names().end()};
-  return selected;
 }
 
 WriteSession ToWriteSession(const v1::WriteSession& session) {

@@ -33,7 +33,6 @@ std::vector<PointId> IdsOf(const google::protobuf::RepeatedPtrField<v1::Point>& 
 // `field` is the name of the message field, used in errors.
 StatusOr<std::vector<PayloadPath>> ToPaths(
     const google::protobuf::RepeatedPtrField<std::string>& texts, const char* field);
-Select ToSelect(const v1::Select& select);
 WriteSession ToWriteSession(const v1::WriteSession& session);
 // Sets the consistency and the session token of `options`.
 Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* options);

@@ -182,11 +182,12 @@ class GrpcService final : public net::Service {
       for (SearchQuery& query : *queries) trees.push_back(ToQueryTree(std::move(query)));
       return Query(call, std::move(trees), std::move(options));
     }
-    const v1::Select& select = call->request().select();
-    gateway_.Search(call->request().collection(), *std::move(queries), ToSelect(select),
+    const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
+    if (!projection.ok()) return FinishWithError(call, projection.status());
+    gateway_.Search(call->request().collection(), *std::move(queries), projection->select(),
                     std::move(options),
                     WithProjection<gateway::SearchReport>(
-                        call, select, [call](const gateway::SearchReport& report) {
+                        call, *projection, [call](const gateway::SearchReport& report) {
                           call->FinishWith(EncodeSearchResponse(report));
                         }));
   }
@@ -208,13 +209,15 @@ class GrpcService final : public net::Service {
   template <typename CallType>
   void Query(CallType* call, std::vector<gateway::QueryTree> queries,
              gateway::RequestOptions options) {
-    const v1::Select& select = call->request().select();
-    gateway_.Query(
-        call->request().collection(), std::move(queries), ToSelect(select), std::move(options),
-        WithProjection<gateway::SearchReport>(call, select, [call](gateway::SearchReport report) {
-          FillSearchResponse(std::move(report), call->response());
-          call->Finish(grpc::Status::OK);
-        }));
+    const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
+    if (!projection.ok()) return FinishWithError(call, projection.status());
+    gateway_.Query(call->request().collection(), std::move(queries), projection->select(),
+                   std::move(options),
+                   WithProjection<gateway::SearchReport>(
+                       call, *projection, [call](gateway::SearchReport report) {
+                         FillSearchResponse(std::move(report), call->response());
+                         call->Finish(grpc::Status::OK);
+                       }));
   }
 
   void QueryGroups(GroupsCall* call) {
@@ -225,16 +228,21 @@ class GrpcService final : public net::Service {
     if (!query.ok()) return FinishWithError(call, query.status());
     query->lookup_collection = call->request().lookup().collection();
     gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAlways, &options.catalog);
-    const v1::Select& select = call->request().select();
-    gateway_.QueryGroups(call->request().collection(), *std::move(query), ToSelect(select), options,
-                         WithProjection<gateway::GroupsReport>(
-                             call, select, [this, call, options](gateway::GroupsReport report) {
-                               LookUpGroups(call, options, std::move(report));
-                             }));
+    const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
+    if (!projection.ok()) return FinishWithError(call, projection.status());
+    const StatusOr<PayloadProjection> lookup =
+        PayloadProjection::Of(call->request().lookup().select());
+    if (!lookup.ok()) return FinishWithError(call, Annotate(lookup.status(), "lookup"));
+    gateway_.QueryGroups(
+        call->request().collection(), *std::move(query), projection->select(), options,
+        WithProjection<gateway::GroupsReport>(
+            call, *projection, [this, call, options, lookup](gateway::GroupsReport report) {
+              LookUpGroups(call, options, *lookup, std::move(report));
+            }));
   }
 
   void LookUpGroups(GroupsCall* call, const gateway::RequestOptions& options,
-                    gateway::GroupsReport report) {
+                    const PayloadProjection& projection, gateway::GroupsReport report) {
     std::vector<PointId> ids;
     if (call->request().has_lookup()) ids = gateway::PointIdsOf(report);
     auto respond = [call,
@@ -243,9 +251,9 @@ class GrpcService final : public net::Service {
       call->Finish(grpc::Status::OK);
     };
     if (ids.empty()) return respond({});
-    const v1::QueryGroupsRequest::Lookup& lookup = call->request().lookup();
-    gateway_.Get(lookup.collection(), std::move(ids), ToSelect(lookup.select()), options,
-                 WithProjection<gateway::RecordsReport>(call, lookup.select(), std::move(respond)));
+    gateway_.Get(call->request().lookup().collection(), std::move(ids), projection.select(),
+                 options,
+                 WithProjection<gateway::RecordsReport>(call, projection, std::move(respond)));
   }
 
   void DistanceMatrix(MatrixCall* call) {
@@ -280,10 +288,12 @@ class GrpcService final : public net::Service {
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<std::vector<PointId>> ids = ToPointIds(call->request().ids());
     if (!ids.ok()) return FinishWithError(call, ids.status());
-    gateway_.Get(call->request().collection(), *std::move(ids), ToSelect(call->request().select()),
+    const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
+    if (!projection.ok()) return FinishWithError(call, projection.status());
+    gateway_.Get(call->request().collection(), *std::move(ids), projection->select(),
                  std::move(options),
                  WithProjection<gateway::RecordsReport>(
-                     call, call->request().select(), [call](gateway::RecordsReport report) {
+                     call, *projection, [call](gateway::RecordsReport report) {
                        FillRecords(std::move(report.records), call->response()->mutable_points());
                        FillToken(report.token, call->response()->mutable_token());
                        call->Finish(grpc::Status::OK);
@@ -309,10 +319,12 @@ class GrpcService final : public net::Service {
       if (!order.ok()) return FinishWithError(call, Annotate(order.status(), "order_by"));
       query.order_by = *std::move(order);
     }
-    gateway_.Scroll(request.collection(), std::move(query), ToSelect(request.select()),
+    const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
+    if (!projection.ok()) return FinishWithError(call, projection.status());
+    gateway_.Scroll(request.collection(), std::move(query), projection->select(),
                     std::move(options),
                     WithProjection<gateway::RecordsReport>(
-                        call, call->request().select(), [call](gateway::RecordsReport report) {
+                        call, *projection, [call](gateway::RecordsReport report) {
                           v1::ScrollResponse* response = call->response();
                           FillRecords(std::move(report.records), response->mutable_points());
                           if (report.next.has_value()) {
@@ -329,9 +341,12 @@ class GrpcService final : public net::Service {
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<std::string> filter = ToFilter(call->request().filter());
     if (!filter.ok()) return FinishWithError(call, filter.status());
-    gateway_.Count(call->request().collection(), *std::move(filter), std::move(options),
-                   MakeCallback<uint64_t>(
-                       call, [call](uint64_t count) { call->response()->set_count(count); }));
+    gateway_.Count(
+        call->request().collection(), *std::move(filter), std::move(options),
+        MakeCallback<gateway::CountReport>(call, [call](const gateway::CountReport& report) {
+          call->response()->set_count(report.count);
+          FillToken(report.token, call->response()->mutable_token());
+        }));
   }
 
   void CreateCollection(CreateCollectionCall* call) {
@@ -475,17 +490,16 @@ class GrpcService final : public net::Service {
     };
   }
 
-  // Returns a callback that applies the payload projection of `select` and passes the report to
-  // `then`, or finishes the call with the error.
+  // Returns a callback that applies `projection` and passes the report to `then`, or finishes the
+  // call with the error.
   template <typename Report, typename CallType, typename Then>
-  static Callback<Report> WithProjection(CallType* call, const v1::Select& select, Then then) {
-    return [call, &select, then = std::move(then)](StatusOr<Report> report) mutable {
+  static Callback<Report> WithProjection(CallType* call, const PayloadProjection& projection,
+                                         Then then) {
+    return [call, projection, then = std::move(then)](StatusOr<Report> report) mutable {
       if (!report.ok()) return FinishWithError(call, report.status());
-      const StatusOr<PayloadProjection> projection = PayloadProjection::Of(select);
-      if (!projection.ok()) return FinishWithError(call, projection.status());
       const Status status =
           RunWithBudget(report->memory == nullptr ? nullptr : report->memory->budget(),
-                        [&] { return projection->Apply(&*report); });
+                        [&] { return projection.Apply(&*report); });
       if (!status.ok()) return FinishWithError(call, status);
       then(*std::move(report));
     };

@@ -4,6 +4,7 @@
 
 #include "api/grpc/grpc_convert.h"
 #include "model/payload/edit.h"
+#include "model/select.h"
 
 namespace vectron::api {
 
@@ -21,6 +22,13 @@ StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
                            ToPaths(select.payload_include(), "payload_include"));
   VECTRON_ASSIGN_OR_RETURN(projection.exclude_,
                            ToPaths(select.payload_exclude(), "payload_exclude"));
+  Select& selected = projection.select_;
+  selected = SelectPaths(projection.include_);
+  // With both, exclusions refer to the included payload, so they cannot be applied first.
+  if (projection.include_.empty()) selected.payload_exclude = projection.exclude_;
+  selected.payload = select.payload();
+  selected.vectors = select.vectors();
+  selected.vector_names.assign(select.vector_names().begin(), select.vector_names().end());
   return projection;
 }
 

@@ -7,11 +7,14 @@
 
 namespace vectron::api {
 
-// Reduces the payloads in a report to the paths that a Select requests. A value type.
+// A validated Select message. It says what to read, and then reduces the payloads in the report to
+// exactly the requested paths. A value type.
 class PayloadProjection {
  public:
   // Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.
   static StatusOr<PayloadProjection> Of(const ::vectron::v1::Select& select);
+
+  const Select& select() const { return select_; }
 
   Status Apply(gateway::SearchReport* report) const;
   Status Apply(gateway::GroupsReport* report) const;
@@ -20,6 +23,7 @@ class PayloadProjection {
  private:
   Status Apply(Record* record) const;
 
+  Select select_;
   std::vector<PayloadPath> include_;
   std::vector<PayloadPath> exclude_;
 };

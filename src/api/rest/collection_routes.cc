@@ -79,15 +79,15 @@ void CountIndexed(const RestContext& context, const CallPtr& call, Deadline dead
   context.gateway->Count(
       report.info.config.name, FilterByPresence(field->first),
       {.deadline = deadline, .catalog = report.catalog},
-      ThenAlways<uint64_t>(
-          call, [&context, call, deadline, details, field](const StatusOr<uint64_t>& count) {
-            // The collection is reported even if some shards are failing. Every further count would
-            // wait for them again.
-            if (!count.ok())
-              return call->SendOk(WriteCollectionInfo(details->report, details->counts));
-            details->counts[field->first] = *count;
-            CountIndexed(context, call, deadline, details, std::next(field));
-          }));
+      ThenAlways<gateway::CountReport>(call, [&context, call, deadline, details, field](
+                                                 const StatusOr<gateway::CountReport>& counted) {
+        // The collection is reported even if some shards are failing. Every further count would
+        // wait for them again.
+        if (!counted.ok())
+          return call->SendOk(WriteCollectionInfo(details->report, details->counts));
+        details->counts[field->first] = counted->count;
+        CountIndexed(context, call, deadline, details, std::next(field));
+      }));
 }
 
 void GetCollection(const RestContext& context, const CallPtr& call) {
@@ -154,11 +154,12 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
           context.gateway->Count(
               call->param(0), filter,
               {.deadline = options.deadline, .origin = gateway::RequestOptions::Origin::kQuery},
-              ThenAlways<uint64_t>(call, [call, map_version](const StatusOr<uint64_t>& built) {
-                if (built.ok()) return SendCompleted(call, map_version);
-                call->SendError(gateway::PartialWriteError(
-                    built.status(), "the index was created but is not fully built yet", 0));
-              }));
+              ThenAlways<gateway::CountReport>(
+                  call, [call, map_version](const StatusOr<gateway::CountReport>& built) {
+                    if (built.ok()) return SendCompleted(call, map_version);
+                    call->SendError(gateway::PartialWriteError(
+                        built.status(), "the index was created but is not fully built yet", 0));
+                  }));
         });
   }
   context.gateway->ChangeCluster(

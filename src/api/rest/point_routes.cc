@@ -99,10 +99,12 @@ void Count(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, std::string filter, ParseCount(call->request().body));
-  context.gateway->Count(call->param(0), std::move(filter), std::move(options),
-                         Then<uint64_t>(call, [call](uint64_t count) {
-                           call->SendOk(fmt::format("{{\"count\":{}}}", count));
-                         }));
+  context.gateway->Count(
+      call->param(0), std::move(filter), std::move(options),
+      Then<gateway::CountReport>(call, [call](const gateway::CountReport& report) {
+        AddSessionHeader(call, report.token);
+        call->SendOk(fmt::format("{{\"count\":{}}}", report.count));
+      }));
 }
 
 void Facet(const RestContext& context, const CallPtr& call) {

@@ -84,9 +84,9 @@ class GatewayFixture : public ::testing::Test {
 
   uint64_t Count() {
     const auto count =
-        Await<uint64_t>([&](auto done) { gateway_->Count(kName, "", {}, std::move(done)); });
+        Await<CountReport>([&](auto done) { gateway_->Count(kName, "", {}, std::move(done)); });
     EXPECT_TRUE(count.ok()) << count.status();
-    return count.value_or(0);
+    return count.ok() ? count->count : 0;
   }
 
   RequestOptions Within(std::chrono::milliseconds time) {

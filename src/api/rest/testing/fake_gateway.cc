@@ -403,15 +403,16 @@ void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select selec
 }
 
 void FakeGateway::Count(std::string collection, std::string filter, gateway::RequestOptions options,
-                        Callback<uint64_t> done) {
-  Respond<uint64_t>(std::move(done), [&]() -> StatusOr<uint64_t> {
+                        Callback<gateway::CountReport> done) {
+  Respond<gateway::CountReport>(std::move(done), [&]() -> StatusOr<gateway::CountReport> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
     VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, ParseFilter(filter));
-    return std::count_if(found->points.begin(), found->points.end(),
-                         [&, sets = NamedSets(*found)](const auto& entry) {
-                           return Passes(parsed_filter, entry.second, &sets);
-                         });
+    const auto count = std::count_if(found->points.begin(), found->points.end(),
+                                     [&, sets = NamedSets(*found)](const auto& entry) {
+                                       return Passes(parsed_filter, entry.second, &sets);
+                                     });
+    return gateway::CountReport{static_cast<uint64_t>(count), Token()};
   });
 }
 

@@ -38,7 +38,7 @@ class FakeGateway final : public gateway::Gateway {
   void Scroll(std::string collection, ScrollQuery query, Select select,
               gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
   void Count(std::string collection, std::string filter, gateway::RequestOptions options,
-             Callback<uint64_t> done) override;
+             Callback<gateway::CountReport> done) override;
   // Supports only id sets.
   void Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions options,
                  Callback<gateway::AggregationReport> done) override;
