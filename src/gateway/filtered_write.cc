@@ -58,13 +58,24 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     gateway_.Scroll(collection_, std::move(query), {}, options_,
                     [self = shared_from_this()](StatusOr<RecordsReport> page) {
                       if (!page.ok()) return self->Fail(page.status());
-                      if (self->retry_ids_.empty()) self->from_ = page->next;
+                      if (self->retry_ids_.empty()) {
+                        self->from_ = page->next;
+                        self->uncounted_ = page->records.size();
+                      }
                       self->page_ = *std::move(page);
-                      std::erase_if(self->page_.records, [&](const Record& record) {
-                        return self->committed_.contains(record.id);
-                      });
+                      self->SkipWrittenPoints();
                       self->page_.records.empty() ? self->Advance() : self->Run();
                     });
+  }
+
+  // Removes the points that an earlier attempt at this page has changed.
+  void SkipWrittenPoints() {
+    for (const Record& record : page_.records) {
+      const auto sent = sent_at_.find(record.id);
+      if (sent != sent_at_.end() && sent->second == record.version) committed_.insert(record.id);
+    }
+    std::erase_if(page_.records,
+                  [this](const Record& record) { return committed_.contains(record.id); });
   }
 
   // Returns the filter restricted to `ids`, which is cheap to evaluate.
@@ -102,9 +113,16 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     const Status& status = report.ok() ? report->status : report.status();
     if (report.ok()) {  // Some shards may have committed even if the page failed.
       MergeSessionToken(report->token, &report_.token);
-      report_.changed_count += report->changed_count;
-      if (report->changed_count >= report->done.size()) {
-        committed_.insert(report->done.begin(), report->done.end());
+      // A point that another client overwrote after our write looks skipped, and is written again.
+      const uint64_t counted = std::min(report->changed_count, uncounted_);
+      report_.changed_count += counted;
+      uncounted_ -= counted;
+      for (const WriteReport::CommittedPart& part : report->committed_parts) {
+        if (part.result.changed_count >= part.ids.size()) {
+          committed_.insert(part.ids.begin(), part.ids.end());
+          continue;
+        }
+        for (const PointId& id : part.ids) sent_at_[id] = part.result.index.value();
       }
     }
     // The payloads are too large for one write, so retry with fewer points.
@@ -146,7 +164,10 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     retry_ids_.erase(retry_ids_.begin(),
                      retry_ids_.begin() + static_cast<std::ptrdiff_t>(
                                               std::min(retry_batch_size_, retry_ids_.size())));
-    if (retry_ids_.empty()) committed_.clear();
+    if (retry_ids_.empty()) {
+      committed_.clear();
+      sent_at_.clear();
+    }
     if (retry_ids_.empty() && !from_.has_value()) return done_(std::move(report_));
     Run();
   }
@@ -162,7 +183,10 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   RecordsReport page_;              // The page to write next.
   std::vector<PointId> retry_ids_;  // Ids from the last page that must be retried.
   size_t retry_batch_size_ = 0;     // How many of those ids to retry together.
-  std::set<PointId> committed_;     // Points of a failed page that its retries skip.
+  std::set<PointId> committed_;     // Points of the page that are known to be written.
+  // For the points of a shard that skipped some of them, the version of those that it wrote.
+  std::map<PointId, uint64_t> sent_at_;
+  uint64_t uncounted_ = 0;  // The most that the page can still add to changed_count.
   int conflict_count_ = 0;
   WriteReport report_;
 };

@@ -42,6 +42,22 @@ TEST_F(FilteredWriteTest, WritesAllMatchingPointsInPages) {
   EXPECT_EQ(WriteWhere("{}", DeletePoints{})->changed_count, 0u);
 }
 
+TEST_F(FilteredWriteTest, RetryAfterAConflictCountsEachPointOnce) {
+  const ShardId shard = Create(Config(1)).shards[0].id;
+  for (const bool still_matches : {true, false}) {
+    ASSERT_TRUE(Write(Line(0, 10)).ok());
+    cluster_.AfterRead(shard, [&] {
+      const char* const payload = still_matches ? R"({"n":3})" : R"({"n":100})";
+      ASSERT_TRUE(Write(OverwritePayload{{PointId(3)}, payload}).ok());
+    });
+    // The new payload matches too, so the retry finds the points that are already written.
+    const auto report =
+        WriteWhere(R"({"must":{"key":"n","range":{"lt":50}}})", OverwritePayload{{}, R"({"n":1})"});
+    ASSERT_TRUE(report.ok()) << report.status();
+    EXPECT_EQ(report->changed_count, still_matches ? 10u : 9u);
+  }
+}
+
 TEST_F(FilteredWriteTest, StopsAtFirstError) {
   Create(Config(1));
   ASSERT_TRUE(Write(Line(0, 10)).ok());

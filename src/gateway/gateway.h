@@ -65,6 +65,12 @@ struct WriteReport {
   std::vector<PointId> unknown;
   uint64_t changed_count = 0;
   SessionToken token;
+  // What each shard that committed was sent. Filled only if RequestOptions::versions is set.
+  struct CommittedPart {
+    std::vector<PointId> ids;
+    WriteResult result;
+  };
+  std::vector<CommittedPart> committed_parts = {};
 };
 
 // Keeps a report charged to its request's budget until the front end has encoded it. May be null.

@@ -145,6 +145,9 @@ void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>
     if (part->outcome.ok()) {
       report.changed_count += part->outcome->changed_count;
       report.token.seen.emplace_back(part->shard->id, part->outcome->index);
+      if (options.versions != nullptr) {
+        report.committed_parts.push_back({IdsOf(part->input), *part->outcome});
+      }
     } else if (worst == nullptr ||
                (IsOutcomeUnknown(part->outcome.status()) && !IsOutcomeUnknown(*worst))) {
       worst = &part->outcome.status();

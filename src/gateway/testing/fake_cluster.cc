@@ -669,7 +669,10 @@ StatusOr<WriteResult> FakeCluster::Apply(const cluster::WriteRequest& request, S
     }
     for (const PointId& id : overwrite->ids) {
       if (!status.ok()) break;
-      shard->state.points.at(id).first.payload = overwrite->payload;
+      auto& [point, version] = shard->state.points.at(id);
+      if (request.not_after != 0 && version > request.not_after) continue;
+      point.payload = overwrite->payload;
+      version = result.index.value();
       ++result.changed_count;
     }
   } else {
