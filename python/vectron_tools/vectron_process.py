@@ -66,12 +66,15 @@ class Server:
 
     # Lifecycle -------------------------------------------------------------
 
-    def spawn(self):
-        """Starts the process without waiting for it to be ready."""
+    def spawn(self, command=None):
+        """Starts the process without waiting for it to be ready.
+
+        `command` replaces the whole command line. It must use this server's data directory.
+        """
         if self.process is not None and self.process.poll() is None:
             raise ServerFailed(f"pid {self.process.pid} is still running")
         env = environment(self.env)
-        command = [
+        command = command or [
             *self.launcher,
             str(self.binary),
             "serve",

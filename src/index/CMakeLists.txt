@@ -64,10 +64,6 @@ elseif(CMAKE_SYSTEM_PROCESSOR MATCHES "aarch64|arm64")
     COMPILE_OPTIONS "-march=armv8.2-a+dotprod")
 endif()
 
-if(VECTRON_BUILD_TESTS)
-  set_source_files_properties(testing/fixtures.cc PROPERTIES COMPILE_DEFINITIONS
-    "VECTRON_SOURCE_DIR=\"${CMAKE_SOURCE_DIR}\"")
-endif()
 vectron_test(index_test
   OPTIMIZED
   SOURCES

@@ -1,18 +1,16 @@
 """Runs the commands of docs/operations/cluster.md, with loopback ports in place of machines."""
 
-import contextlib
 import json
 import re
 import shlex
 import subprocess
-import time
 
 from vectron_tools import ROOT, local_cluster, vectron_process
 
 GUIDE = ROOT / "docs" / "operations" / "cluster.md"
 
 
-def test_three_nodes_bootstrap_and_a_fourth_joins_and_leaves(binary, tmp_path):
+def test_three_nodes_bootstrap_and_a_fourth_joins_and_leaves(binary, make_server, tmp_path):
     bootstrap, join, remove = re.findall(r"^```sh\n(.*?)^```$", GUIDE.read_text(), re.M | re.S)
     ports = iter(local_cluster.free_ports(12))
     addresses = {
@@ -32,31 +30,16 @@ def test_three_nodes_bootstrap_and_a_fourth_joins_and_leaves(binary, tmp_path):
         arguments = [*command(text), "--server", addresses["10.0.0.1:6334"]]
         return subprocess.check_output(arguments, env=vectron_process.environment(), timeout=120)
 
-    with contextlib.ExitStack() as stack:
+    def serve(text, *machines):
+        servers = [make_server(name=f"machine-{machine}") for machine in machines]
+        for machine, server in zip(machines, servers, strict=True):
+            server.spawn(command(text, machine))
+        for server in servers:
+            server.wait_ready()
 
-        def serve(text, *machines):
-            started = {}
-            for machine in machines:
-                log = tmp_path / f"machine-{machine}.log"
-                with open(log, "wb") as output:
-                    process = subprocess.Popen(
-                        command(text, machine),
-                        env=vectron_process.environment(),
-                        stdout=output,
-                        stderr=output,
-                    )
-                stack.enter_context(process)
-                stack.callback(process.kill)
-                started[log] = process
-            deadline = time.monotonic() + 60
-            for log, process in started.items():
-                while " is ready, pid" not in (printed := log.read_text(errors="replace")):
-                    assert process.poll() is None and time.monotonic() < deadline, printed
-                    time.sleep(0.05)
-
-        serve(bootstrap, 1, 2, 3)
-        serve(join, 4)
-        admin(remove)
-        status = json.loads(admin("vectron admin status --json"))
+    serve(bootstrap, 1, 2, 3)
+    serve(join, 4)
+    admin(remove)
+    status = json.loads(admin("vectron admin status --json"))
     states = {worker["node_id"]: worker["state"] for worker in status["workers"]}
     assert states == {1: "up", 2: "up", 3: "up", 4: "removed"}

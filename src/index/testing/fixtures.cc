@@ -52,8 +52,8 @@ Vectors ByteVectors(size_t count, size_t dimension, uint64_t seed) {
 
 std::string DataPath(const std::string& name) {
   const char* data_dir = std::getenv("VECTRON_DATA");
-  return (data_dir != nullptr ? std::string(data_dir) : VECTRON_SOURCE_DIR "/../shared/data") +
-         "/" + name;
+  // Without the variable, the error for the missing file names it.
+  return std::string(data_dir != nullptr ? data_dir : "$VECTRON_DATA") + "/" + name;
 }
 
 StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max) {

@@ -21,8 +21,8 @@ Vectors ClusteredVectors(size_t count, size_t dimension, uint64_t seed, size_t c
 // Like ClusteredVectors, but rounded to integers in 0..255.
 Vectors ByteVectors(size_t count, size_t dimension, uint64_t seed);
 
-// Locate and read files of the TEXMEX corpora, which are in $VECTRON_DATA or in ../shared/data
-// relative to the source tree. Tests are skipped if the files are missing.
+// Locate and read files of the TEXMEX corpora, which are in the directory $VECTRON_DATA. Tests are
+// skipped if the files are missing.
 std::string DataPath(const std::string& name);
 StatusOr<Vectors> ReadVectors(const std::string& name, size_t count_max);
 
