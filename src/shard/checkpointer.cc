@@ -1,5 +1,8 @@
 #include "shard/checkpointer.h"
 
+#include <fmt/format.h>
+
+#include <algorithm>
 #include <memory>
 
 #include "base/logging.h"
@@ -8,9 +11,10 @@
 namespace vectron::shard {
 namespace {
 
-// Deletes the current checkpoint if one with `vector_count` vectors fits only in its place. The
-// store must be flushed: it then holds everything up to checkpoint_applied, which stays valid.
-Status MakeRoomForCheckpoint(ShardState* state, uint64_t vector_count) {
+// Estimates the size of a checkpoint with `vector_count` vectors from the previous one, and acts
+// on `when_short` if it does not fit. The store must be flushed: it then holds everything up to
+// checkpoint_applied, which therefore stays valid without the checkpoint.
+Status MakeRoomForCheckpoint(ShardState* state, uint64_t vector_count, WhenDiskIsShort when_short) {
   const LogIndex applied(state->checkpoint_applied);
   const uint64_t previous_count = state->checkpoint_policy.CheckpointVectorCount();
   if (previous_count == 0) return OkStatus();
@@ -20,6 +24,14 @@ Status MakeRoomForCheckpoint(ShardState* state, uint64_t vector_count) {
   const auto needed = static_cast<uint64_t>(static_cast<double>(*previous_bytes) /
                                             static_cast<double>(previous_count) *
                                             static_cast<double>(vector_count));
+  if (when_short == WhenDiskIsShort::kKeepPrevious) {
+    // The estimate is too high for an index that was tiny, so only its lower bound may reject.
+    const uint64_t least = std::min(needed, *previous_bytes);
+    if (free_bytes >= least) return OkStatus();
+    return MakeError(Reason::kDiskFull,
+                     fmt::format("the index checkpoint needs about {} free bytes, the disk has {}",
+                                 least, free_bytes));
+  }
   // The margin keeps the write from filling the disk, which the Raft log also needs.
   if (free_bytes >= needed / 4 * 5 || free_bytes + *previous_bytes < needed) return OkStatus();
   VECTRON_LOG_WARN("shard {}: deleting the index checkpoint to make room for the next one",
@@ -75,9 +87,7 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short)
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
   const LogIndex last(state->checkpoint_applied);
   if (cut != nullptr) {
-    if (when_short == WhenDiskIsShort::kDeletePrevious) {
-      VECTRON_RETURN_IF_ERROR(MakeRoomForCheckpoint(state.get(), observed.vector_count));
-    }
+    VECTRON_RETURN_IF_ERROR(MakeRoomForCheckpoint(state.get(), observed.vector_count, when_short));
     VECTRON_RETURN_IF_ERROR(
         state->checkpoints.Write(*state->index, *cut, applied, bytes_per_second_max_));
     policy.SetCheckpoint(observed, clock_.Now());

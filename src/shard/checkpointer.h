@@ -22,7 +22,7 @@ enum class CheckpointRule {
 
 // What to do if the disk has no room for a new checkpoint beside the previous one.
 enum class WhenDiskIsShort {
-  kKeepPrevious,  // The write may fail.
+  kKeepPrevious,  // Fail with DISK_FULL instead of filling the disk.
   // Delete it first. After a crash during the write, the index is rebuilt from the store, which is
   // slow but loses nothing.
   kDeletePrevious,

@@ -137,6 +137,16 @@ TEST_F(CompactionTest, LosesNothingIfItFailsAfterDeletingTheCheckpointForSpace) 
   EXPECT_TRUE(shard_->garbage().empty());
 }
 
+TEST_F(CompactionTest, OtherCheckpointsNeitherDeleteThePreviousOneNorFillTheDisk) {
+  Start();
+  Fill(300);
+  MakeDurable();
+  ASSERT_TRUE(Write(DeletePoints{{PointId(7)}}).ok());
+  disk_.SetFreeBytesHook([] { return uint64_t{1'000}; });
+  EXPECT_EQ(ReasonOf(shard_->Close()), Reason::kDiskFull);
+  EXPECT_FALSE(std::filesystem::is_empty(StateDir() + "/index"));
+}
+
 TEST_F(CompactionTest, KeepsConcurrentWrites) {
   Start();
   for (int round = 0; round < 5; ++round) {

@@ -26,6 +26,7 @@ struct DiskState {
   std::atomic<bool> power_off{false};
   Mutex mutex;
   std::map<std::string, uint64_t> synced_bytes ABSL_GUARDED_BY(mutex);
+  std::function<uint64_t()> free_bytes_hook ABSL_GUARDED_BY(mutex);
 
   IOStatus Check() const {
     if (power_off.load()) return IOStatus::IOError("the power is off");
@@ -151,9 +152,12 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
       *free_bytes = 0;
       return IOStatus::OK();
     }
-    if (free_bytes_hook_) {
-      *free_bytes = free_bytes_hook_();
-      return IOStatus::OK();
+    {
+      MutexLock lock(disk_.mutex);
+      if (disk_.free_bytes_hook) {
+        *free_bytes = disk_.free_bytes_hook();
+        return IOStatus::OK();
+      }
     }
     return FileSystemWrapper::GetFreeSpace(path, options, free_bytes, debug);
   }
@@ -169,7 +173,8 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
   }
 
   void SetFreeBytesHook(std::function<uint64_t()> free_bytes_hook) {
-    free_bytes_hook_ = std::move(free_bytes_hook);
+    MutexLock lock(disk_.mutex);
+    disk_.free_bytes_hook = std::move(free_bytes_hook);
   }
 
   void LoseUnsynced() {
@@ -187,7 +192,6 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
  private:
   DiskState disk_;
   std::function<void(const std::string&)> get_file_size_hook_;
-  std::function<uint64_t()> free_bytes_hook_;
 };
 
 FaultyDisk::FaultyDisk()

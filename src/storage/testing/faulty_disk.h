@@ -21,7 +21,7 @@ class FaultyDisk {
 
   // While the disk is full, every write fails with NoSpace and the free space is reported as 0.
   void SetFull(bool full);
-  // Sets a function that supplies the reported free space. Set it only while nothing writes.
+  // Sets a function that supplies the reported free space, or restores the real value if null.
   void SetFreeBytesHook(std::function<uint64_t()> free_bytes_hook);
 
   // Sets a hook that is called with the path before each GetFileSize. Set it only while no database
