@@ -113,7 +113,8 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     const Status& status = report.ok() ? report->status : report.status();
     if (report.ok()) {  // Some shards may have committed even if the page failed.
       MergeSessionToken(report->token, &report_.token);
-      // A point that another client overwrote after our write looks skipped, and is written again.
+      // A point that another client changed after our write looks skipped and is written again, so
+      // cap the count at the size of the page.
       const uint64_t counted = std::min(report->changed_count, uncounted_);
       report_.changed_count += counted;
       uncounted_ -= counted;

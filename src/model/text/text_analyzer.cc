@@ -125,8 +125,8 @@ class TextAnalyzer::Run {
 
  private:
   // Korean attaches particles to foreign words and numbers too, as in "API를". Such a word is
-  // stored both whole and split by script. A query keeps it whole, because a particle alone means
-  // little.
+  // stored both whole and split by script. Queries keep it whole, so that they require the
+  // particle.
   void TakeSpaced(std::string_view word) {
     const size_t hangul_count = version_ >= TextVersion::kV3 ? CountHangul(word) : 0;
     if (hangul_count == 0 || hangul_count == CountCharacters(word) || role_ == Role::kQuery) {
