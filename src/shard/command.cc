@@ -18,6 +18,8 @@ namespace {
 static_assert(std::endian::native == std::endian::little, "floats are stored in native byte order");
 
 constexpr uint32_t kCommandFormat = 10;
+// First format in which change_bytes_max ignores skipped points and applies to vector updates.
+constexpr uint32_t kWrittenPointsFormat = 10;
 constexpr uint32_t kWorkBudgetFormat = 9;
 // First formats whose conditions have the semantics of FilterVersion::kV3 and kV2.
 constexpr uint32_t kFilterV3Format = 10;
@@ -35,6 +37,8 @@ constexpr uint32_t kChangeBytesFormat = 3;
 // Defaults for entries that omit the limits. Changing them would make replicas diverge.
 constexpr uint64_t kDefaultPayloadBytesMax = 1 << 20;
 constexpr uint64_t kDefaultChangeBytesMax = std::numeric_limits<uint64_t>::max();
+// The limit of vector updates before kWrittenPointsFormat, whatever their entries say.
+constexpr uint64_t kOldVectorChangeBytesMax = 64 << 20;
 
 namespace pb = ::vectron::internal;
 
@@ -100,13 +104,13 @@ struct Encoder {
     EncodePoints(op.points, command->mutable_update_vectors());
     command->mutable_update_vectors()->set_condition(op.condition);
     command->set_change_bytes_max(header.change_bytes_max);
-    return op.condition.empty() ? kSparseFormat : kFilterV3Format;
+    return kWrittenPointsFormat;
   }
   uint32_t operator()(const DeleteVectors& op) const {
     EncodeIds(op.ids, command->mutable_delete_vectors());
     for (const std::string& name : op.names) command->mutable_delete_vectors()->add_names(name);
     command->set_change_bytes_max(header.change_bytes_max);
-    return kSparseFormat;
+    return kWrittenPointsFormat;
   }
   uint32_t operator()(const DeletePoints& op) const {
     EncodeIds(op.ids, command->mutable_delete_points());
@@ -332,7 +336,8 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   }
   if (header.not_after != 0) {
     command->set_not_after(header.not_after);
-    format = std::max(format, kNotAfterFormat);
+    format =
+        std::max(format, command->has_change_bytes_max() ? kWrittenPointsFormat : kNotAfterFormat);
   }
   if (header.description != nullptr) {
     EncodeDescription(*header.description, command->mutable_description());
@@ -392,6 +397,12 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
       message->has_payload_bytes_max() ? message->payload_bytes_max() : kDefaultPayloadBytesMax;
   header.change_bytes_max =
       message->has_change_bytes_max() ? message->change_bytes_max() : kDefaultChangeBytesMax;
+  if (message->format() < kWrittenPointsFormat) {
+    decoded.counts_skipped_points = true;
+    if (message->has_update_vectors() || message->has_delete_vectors()) {
+      header.change_bytes_max = kOldVectorChangeBytesMax;
+    }
+  }
   header.range_version = message->range_version();
   header.not_after = message->not_after();
   if (message->has_work_max()) header.work_max = message->work_max();

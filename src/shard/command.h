@@ -21,8 +21,8 @@ namespace vectron::shard {
 struct CommandHeader {
   // Maximum size to which SetPayload or OverwritePayload may grow a payload.
   uint64_t payload_bytes_max = Limits{}.payload_bytes_max;
-  // Maximum total size of the resulting payloads of a multi-point SetPayload, OverwritePayload or
-  // DeletePayloadKeys. Vector updates store it too, but apply a fixed limit (see write_stage.cc).
+  // Maximum total size of the payloads that a change of payloads or vectors writes, unless it
+  // writes only one point. A change of vectors rewrites the payloads of its points.
   uint64_t change_bytes_max = Limits{}.request_bytes_max;
   // Work budget for applying the entry (base/budget.h). An entry that exceeds it fails with
   // LIMIT_EXCEEDED and changes nothing. Unlimited in older formats.
@@ -45,6 +45,8 @@ struct Command {
   NullMember null_member = NullMember::kRemoves;           // Meaning of null in SetPayload.
   FilterVersion filter_version = FilterVersion::kCurrent;  // Semantics of the write's condition.
   std::optional<Fence> fence = {};                         // Mutually exclusive with `op`.
+  // In older formats, points that the write skips count toward change_bytes_max.
+  bool counts_skipped_points = false;
 };
 
 // Encodes a validated write as a log entry.

@@ -4,6 +4,7 @@
 
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
+#include "vectron/internal/shard.pb.h"
 
 namespace vectron::shard {
 namespace {
@@ -101,6 +102,37 @@ TEST_F(WriteBudgetTest, ApplyYieldsBetweenExpensiveEntriesAndKeepsTheirResults) 
 TEST_F(WriteBudgetTest, EntriesWithoutABudgetAreUnlimited) {
   const WriteOp write = SetPayload{{PointId(1)}, "{}"};
   EXPECT_EQ(DecodeCommand(EncodeCommand(write))->header.work_max, UINT64_MAX);
+}
+
+class ChangeSizeLimitTest : public WriteBudgetTest {
+ protected:
+  // Stores two points with payloads of 16 bytes, and applies `op` with a total limit of 10 bytes.
+  // If `format` is nonzero, the entry is one that an earlier version wrote.
+  Reason Apply(const WriteOp& op, bool skips_missing, uint32_t format = 0) {
+    EXPECT_TRUE(Upsert(TwoPoints(R"({"k":"12345678"})", 1)).ok());
+    vectron::internal::ShardCommand command;
+    EXPECT_TRUE(command.ParseFromString(EncodeCommand(
+        op, {.change_bytes_max = 10, .not_after = skips_missing ? last().value() : 0})));
+    if (format != 0) command.set_format(format);
+    log_.push_back({{}, command.SerializeAsString()});
+    return ReasonOf(ApplyLog(last().value(), last().value()).value().back().status());
+  }
+};
+
+TEST_F(ChangeSizeLimitTest, SkippedPointsDoNotCountExceptInOldEntries) {
+  const std::vector<PointId> ids = {PointId(9), PointId(1)};
+  EXPECT_EQ(Apply(SetPayload{ids, "{}"}, true), Reason::kNone);
+  EXPECT_EQ(Apply(DeleteVectors{ids, {""}}, true), Reason::kNone);
+  EXPECT_EQ(Apply(SetPayload{ids, "{}"}, true, 9), Reason::kLimitExceeded);
+  EXPECT_EQ(Apply(SetPayload{{PointId(2), PointId(1)}, "{}"}, true), Reason::kLimitExceeded);
+}
+
+TEST_F(ChangeSizeLimitTest, VectorChangesUseTheLoggedLimitExceptInOldEntries) {
+  for (const WriteOp& op : {WriteOp(UpdateVectors{TwoPoints("", 2)}),
+                            WriteOp(DeleteVectors{{PointId(1), PointId(2)}, {""}})}) {
+    EXPECT_EQ(Apply(op, false), Reason::kLimitExceeded);
+    EXPECT_EQ(Apply(op, false, 9), Reason::kNone);
+  }
 }
 
 TEST_F(WriteBudgetTest, PlainUpsertsNeedNoBudget) {

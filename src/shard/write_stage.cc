@@ -19,10 +19,6 @@
 namespace vectron::shard {
 namespace {
 
-// A vector update rewrites each point's record, including its payload. This limits the total for a
-// multi-point update. It is part of the log semantics: changing it would make replicas diverge.
-constexpr uint64_t kRewrittenBytesMax = 64 << 20;
-
 std::vector<PointId> IdsOf(const std::vector<Point>& points) {
   std::vector<PointId> ids;
   ids.reserve(points.size());
@@ -74,6 +70,7 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   payload_bytes_max_ = command.header.payload_bytes_max;
   change_bytes_max_ = command.header.change_bytes_max;
   not_after_ = command.header.not_after;
+  counts_skipped_points_ = command.counts_skipped_points;
   null_member_ = command.null_member;
   filter_version_ = command.filter_version;
   // No deadline and no pool: every replica must reach the same outcome.
@@ -247,7 +244,9 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
     VECTRON_RETURN_IF_ERROR(over_budget);
     evaluation.passes.push_back(passes);
     if (!present.has_value() && !evaluation.missing.has_value()) evaluation.missing = point.id;
-    if (passes) evaluation.payload_bytes += present->payload.size();
+    if (passes && (counts_skipped_points_ || !IsExcluded(point.record))) {
+      evaluation.payload_bytes += present->payload.size();
+    }
     return OkStatus();
   };
   const Status visited = VisitRecords(positions, evaluate);
@@ -352,14 +351,6 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
   if (rejection.ok() && evaluation.missing.has_value() && not_after_ == 0) {
     rejection = PointNotFound(*evaluation.missing);
   }
-  // Rewriting the records also rewrites their payloads.
-  if (rejection.ok() && touched.size() > 1 && evaluation.payload_bytes > kRewrittenBytesMax) {
-    rejection =
-        MakeError(Reason::kLimitExceeded,
-                  fmt::format("the payloads of these {} points total {} bytes, the limit is {}; "
-                              "update fewer points per request",
-                              touched.size(), evaluation.payload_bytes, kRewrittenBytesMax));
-  }
   if (!rejection.ok()) {
     *result = std::move(rejection);
     return OkStatus();
@@ -368,6 +359,16 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
   for (size_t i = 0; i < touched.size(); ++i) {
     if (evaluation.passes[i] && !IsExcluded(points_[touched[i]].record))
       chosen.push_back(touched[i]);
+  }
+  // Rewriting the records also rewrites their payloads.
+  const size_t written_count = counts_skipped_points_ ? touched.size() : chosen.size();
+  if (written_count > 1 && evaluation.payload_bytes > change_bytes_max_) {
+    *result =
+        MakeError(Reason::kLimitExceeded,
+                  fmt::format("the payloads of these {} points total {} bytes, the limit is {}; "
+                              "update fewer points per request",
+                              written_count, evaluation.payload_bytes, change_bytes_max_));
+    return OkStatus();
   }
   VECTRON_RETURN_IF_ERROR(LoadVectors(chosen, &rejection));
   if (!rejection.ok()) {
@@ -495,8 +496,9 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
     }
     if (!present.has_value()) return rejection = PointNotFound(point.id);
     const StatusOr<std::string> payload = new_payload(present->payload);
+    const size_t written_count = counts_skipped_points_ ? before.size() : changed_count;
     rejection = payload.ok()
-                    ? CheckPayload(*payload, present->payload, before.size(), written_bytes)
+                    ? CheckPayload(*payload, present->payload, written_count, written_bytes)
                     : payload.status();
     rejection.Update(CheckBudget());
     if (!rejection.ok()) {

@@ -119,7 +119,7 @@ class WriteStage {
   struct ConditionResult {
     std::vector<bool> passes;        // Per point: it exists and matches the condition.
     std::optional<PointId> missing;  // The first point that does not exist.
-    uint64_t payload_bytes = 0;      // Total for the matching points.
+    uint64_t payload_bytes = 0;      // Total that counts toward change_bytes_max_.
     Status rejection;                // Set if the condition cannot be evaluated.
   };
   // Evaluates `condition` on the current state of the points, loading their records. An empty
@@ -180,6 +180,7 @@ class WriteStage {
   uint64_t payload_bytes_max_ = 0;
   uint64_t change_bytes_max_ = 0;
   uint64_t not_after_ = 0;
+  bool counts_skipped_points_ = false;
   NullMember null_member_ = NullMember::kRemoves;
   FilterVersion filter_version_ = FilterVersion::kCurrent;
   std::vector<Staged> points_;
