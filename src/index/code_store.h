@@ -4,6 +4,7 @@
 #include <memory>
 #include <vector>
 
+#include "base/memory_limit.h"
 #include "base/mutex.h"
 #include "index/graph/graph.h"
 #include "index/memory/epoch.h"
@@ -21,14 +22,15 @@ namespace vectron::index {
 // Training builds a new generation of codes while searches and puts continue. New operations use it
 // once it is complete. The old generation is kept up to date until its last user has finished.
 // Retraining does not modify the graph. It affects the accuracy of the traversal, but never the
-// distances that a search returns.
+// distances that a search returns. It is postponed while the new generation does not fit into the
+// memory limit.
 //
 // Thread safety: only the apply thread calls Reserve and Encode. Any thread may call TrainIfDue,
 // and current() while holding an epoch guard.
 class CodeStore {
  public:
   CodeStore(const VectorSpace& space, const Graph& graph, EpochManager& epochs,
-            const std::atomic<uint64_t>& slot_count);
+            const std::atomic<uint64_t>& slot_count, MemoryLimit* memory);
 
   // Returns nullptr until the quantizer has been trained.
   const CodeSet* current() const { return current_.load(std::memory_order_acquire); }
@@ -89,6 +91,7 @@ class CodeStore {
   const Graph& graph_;
   EpochManager& epochs_;
   const std::atomic<uint64_t>& slot_count_;
+  MemoryLimit* const memory_;  // Null means unlimited.
 
   std::atomic<CodeSet*> current_{nullptr};
   std::atomic<uint32_t> clip_retrain_count_{0};  // Number of retrainings caused by clipped codes.

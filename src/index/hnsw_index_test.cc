@@ -11,6 +11,7 @@
 #include <set>
 #include <utility>
 
+#include "base/budget.h"
 #include "base/texmex.h"
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
@@ -461,10 +462,12 @@ TEST(Index, ExpiredDeadlineAbortsSearch) {
   const auto index = MakeIndex(OptionsOf(8));
   PutAll(*index, ClusteredVectors(500, 8, 1));
   LinkAll(*index);
+  Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
+  const BudgetScope scope(&expired);
+  ASSERT_FALSE(CheckBudget().ok());
   for (const bool exact : {false, true}) {
     SearchOptions options;
     options.exact = exact;
-    options.deadline = SystemClock().Now() - std::chrono::milliseconds(1);
     const auto hits = index->Search(ClusteredVectors(1, 8, 2)[0], options);
     EXPECT_EQ(ReasonOf(hits.status()), Reason::kDeadlineExceeded);
   }
@@ -477,23 +480,39 @@ TEST(Index, CancellationAbortsSearch) {
   const auto query = ClusteredVectors(1, 8, 2)[0];
   for (const bool exact : {false, true}) {
     std::atomic<bool> cancelled = false;
+    Budget budget({.cancelled = &cancelled});
+    const BudgetScope scope(&budget);
     SearchOptions options;
     options.ef = 1000;
     options.exact = exact;
-    options.cancelled = &cancelled;
     EXPECT_EQ(SearchOrDie(*index, query, options).size(), options.k);
-    cancelled = true;
-    EXPECT_EQ(ReasonOf(index->Search(query, options).status()), Reason::kCancelled);
     // Cancel in mid-search from the filter, which runs on the searching thread.
-    cancelled = false;
     uint64_t checked = 0;
     options.filter = [&](Slot) {
       cancelled = ++checked > 1000;
+      CheckBudget().IgnoreError();
       return false;
     };
     EXPECT_EQ(ReasonOf(index->Search(query, options).status()), Reason::kCancelled);
     EXPECT_LT(checked, 5000u);
   }
+}
+
+TEST(Index, QuantizerTrainingWaitsUntilItsCodesFitTheMemoryLimit) {
+  uint64_t used_bytes = 1 << 30;
+  MemoryLimit memory(1 << 30, [&] { return used_bytes; });
+  IndexOptions options = OptionsOf(8);
+  options.memory = &memory;
+  const auto index = MakeIndex(options);
+  const Vectors vectors = ClusteredVectors(1100, 8, 1);
+  PutAll(*index, vectors);
+  LinkAll(*index);
+  EXPECT_EQ(index->Stats().cold_bytes, 0u) << "there must be no codes";
+  EXPECT_GT(testing::RecallAt10(*index, ClusteredVectors(10, 8, 2), 100), 0.9);
+  used_bytes = 0;
+  ASSERT_TRUE(index->Put(vectors[0], 1).ok());
+  LinkAll(*index);
+  EXPECT_GT(index->Stats().cold_bytes, 0u);
 }
 
 TEST(Index, SingleThreadedBuildIsDeterministic) {

@@ -28,7 +28,7 @@ struct IndexCore {
                 options.vectors_dir),
         space(options.metric, vectors, kernels),
         graph(options.m, options.seed),
-        codes(space, graph, epochs, slot_count),
+        codes(space, graph, epochs, slot_count, options.memory),
         unindexed(epochs) {}
 
   // Returns a scorer for searching. A search checks the quantization error and can fall back to

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -11,6 +10,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/memory_limit.h"
 #include "model/collection.h"
 
 struct roaring_bitmap_s;  // CRoaring's roaring_bitmap_t
@@ -38,7 +38,9 @@ struct IndexOptions {
   uint32_t ef_construction = 200;
   uint64_t seed = 1;                    // Seeds the assignment of node levels.
   uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // For deadlines. Must outlive the index.
+  const Clock* clock = &SystemClock();  // Times plans and checkpoints. Must outlive the index.
+  // The quantizer is not trained while its new codes do not fit. Null means unlimited.
+  MemoryLimit* memory = nullptr;
   // If not empty, an existing directory in which the float vectors are stored, in unnamed
   // memory-mapped files. The graph and the codes stay in memory, and the vectors are read for
   // rescoring. If empty, the vectors are kept in memory too.
@@ -82,9 +84,6 @@ struct SearchOptions {
   uint32_t k = 10;     // >= 1
   uint32_t ef = 64;    // Beam width. Raised to k if smaller.
   bool exact = false;  // Scan every vector instead of searching the graph.
-  Deadline deadline = kNoDeadline;
-  // Optional flag that the caller sets to cancel the search. Must outlive the search.
-  const std::atomic<bool>* cancelled = nullptr;
 
   // Restricts the results to slots that are in `filter_slots` (if not null) and for which `filter`
   // (if not empty) returns true.
@@ -184,8 +183,8 @@ class VectorIndex {
   virtual bool Consolidate() = 0;
 
   // Returns up to k nearest live vectors that pass the filter, nearest first. Ties are broken by
-  // `label_less` or by slot. Returns INVALID_ARGUMENT for an invalid query, DEADLINE_EXCEEDED or
-  // CANCELLED.
+  // `label_less` or by slot. Returns INVALID_ARGUMENT for an invalid query, or the error of
+  // this thread's budget (base/budget.h), which also carries the deadline and cancellation.
   virtual StatusOr<std::vector<Hit>> Search(std::span<const float> query,
                                             const SearchOptions& options) const = 0;
 

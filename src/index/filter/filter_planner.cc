@@ -37,14 +37,13 @@ double EffectiveSelectivity(const FilterTask& task) {
 
 }  // namespace
 
-double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t slot_count,
-                              const SearchLimit& limit) {
+double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t slot_count) {
   constexpr size_t kMatches = 16;
   constexpr size_t kMatchesMin = 3;
   constexpr uint64_t kDivisor = 64;   // Test at most 1/64 of the slots.
   constexpr double kPassedMin = 0.2;  // Below this, a graph search misses some distant matches.
   std::vector<Slot> matches;
-  filter.Sample(slot_count, kMatches, slot_count / kDivisor, limit, &matches);
+  filter.Sample(slot_count, kMatches, slot_count / kDivisor, &matches);
   if (matches.size() < kMatchesMin) return 0;
   std::vector<Slot> neighbors;
   size_t checked = 0;

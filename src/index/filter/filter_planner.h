@@ -44,8 +44,7 @@ size_t NodesToProbe(FilterPlan plan, const FilterTask& task, const PlanCosts& co
 // Estimates FilterTask::local_selectivity from a sample of matches, at a small fraction of the cost
 // of testing every slot. Returns 0 if the sample is too small or contains a match without matching
 // neighbors.
-double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t slot_count,
-                              const SearchLimit& limit);
+double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t slot_count);
 
 // Returns the estimated cost of `plan`, in nanoseconds.
 double CostOf(FilterPlan plan, const FilterTask& task, const PlanCosts& costs);

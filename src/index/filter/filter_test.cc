@@ -102,7 +102,7 @@ TEST_F(SlotFilterTest, EstimatesMatchCount) {
   const auto estimate = [&](const SearchOptions& options) {
     SlotFilter filter(options, live_);
     std::vector<Slot> sampled;
-    filter.Sample(kSlots, 100, SearchLimit{}, &sampled);
+    filter.Sample(kSlots, 100, &sampled);
     EXPECT_LE(sampled.size(), 100u);
     for (const Slot slot : sampled) EXPECT_TRUE(filter.Passes(slot));
     // The samples span the whole slot range.

@@ -70,8 +70,7 @@ TraversalResult FilteredGraphSearch::InlineFilter(const Prepared& query, Candida
   bool matches_exhausted = false;  // Set when no more matches are expected.
   Slot node = kNoSlot;
   for (uint32_t expanded = 0; pool.ExpandNext(&node); ++expanded) {
-    if (expanded % nodes_per_limit_check_ == 0 && limit_.Exceeded())
-      return TraversalResult::kAborted;
+    if (!ChargeWork(work::kRecord)) return TraversalResult::kAborted;
     const float distance_left = pool[pool.cursor()].distance;
     const float bound = beam.Prune(found);
     if (distance_left > bound) break;
@@ -132,9 +131,9 @@ TraversalResult FilteredGraphSearch::TwoHop(const Prepared& query, Slot start,
   count = 0;
   if (filter_.Passes(start) && visited.Insert(start)) Gather(start, &count);
   if (far) {
-    filter_.Sample(slot_limit_, kSeedsFar, slot_limit_ / kSeedSampleDivisor, limit_, &seeds_);
+    filter_.Sample(slot_limit_, kSeedsFar, slot_limit_ / kSeedSampleDivisor, &seeds_);
   } else {
-    filter_.Sample(slot_limit_, kSeeds, limit_, &seeds_);
+    filter_.Sample(slot_limit_, kSeeds, &seeds_);
   }
   for (const Slot seed : seeds_) {
     if (graph_.State(seed) & Graph::kLinked && visited.Insert(seed)) Gather(seed, &count);
@@ -153,7 +152,7 @@ TraversalResult FilteredGraphSearch::FloodFill(const Prepared& query, uint64_t m
   const auto flooded = [&] { return static_cast<double>(flooded_.size()); };
   if (!FloodFrom(flood_seeds, flooded_max)) return TraversalResult::kAborted;
   if (flooded() < kFloodedMin * expected) {
-    filter_.Sample(slot_limit_, kFloodSeeds, slot_limit_ / kFloodSampleDivisor, limit_, &seeds_);
+    filter_.Sample(slot_limit_, kFloodSeeds, slot_limit_ / kFloodSampleDivisor, &seeds_);
     if (!FloodFrom(seeds_, flooded_max)) return TraversalResult::kAborted;
   }
   if (flooded() >= kBorderSearchMin * expected && flooded() < kFloodedMin * expected) {
@@ -198,7 +197,7 @@ bool FilteredGraphSearch::FloodFrom(const std::vector<Slot>& flood_seeds, size_t
 // Expands flooded_[first] onward until no new matches appear or there are more than `flooded_max`.
 bool FilteredGraphSearch::ContinueFlood(size_t first, size_t flooded_max) {
   for (size_t next = first; next < flooded_.size() && flooded_.size() <= flooded_max; ++next) {
-    if (next % nodes_per_limit_check_ == 0 && limit_.Exceeded()) return false;
+    if (!ChargeWork(work::kRecord)) return false;
     FloodNeighbors(flooded_[next]);
   }
   return true;
@@ -219,7 +218,7 @@ bool FilteredGraphSearch::SearchBorder() {
   if (border.size() * graph_.degree_max(0) > slot_limit_ / kBorderDivisor) return true;
   scratch_.filter.Reset(std::min(border.size() / kNodesPerBeam, kCheckedBeamMax));
   for (size_t i = 0; i < border.size(); ++i) {
-    if (i % nodes_per_limit_check_ == 0 && limit_.Exceeded()) return false;
+    if (!ChargeWork(work::kRecord)) return false;
     if (i + kBatch < border.size()) PrefetchLinks(graph_, border[i + kBatch]);
     FloodNeighbors(border[i]);
   }
@@ -229,9 +228,8 @@ bool FilteredGraphSearch::SearchBorder() {
 // Expands the remaining candidates in the pool.
 TraversalResult FilteredGraphSearch::ExpandTwoHops(const Prepared& query, const Beam& beam) {
   Slot node = kNoSlot;
-  for (uint32_t expanded = 1; scratch_.pool.ExpandNext(&node); ++expanded) {
-    if (expanded % nodes_per_limit_check_ == 0 && limit_.Exceeded())
-      return TraversalResult::kAborted;
+  while (scratch_.pool.ExpandNext(&node)) {
+    if (!ChargeWork(work::kRecord)) return TraversalResult::kAborted;
     const size_t count = GatherTwoHops(node);
     MeasureIntoPool(query, count);
     beam.Prune(&scratch_.pool);

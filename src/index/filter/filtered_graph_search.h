@@ -11,7 +11,7 @@ namespace vectron::index {
 
 enum class TraversalResult {
   kFinished,
-  kAborted,  // The search limit was exceeded.
+  kAborted,  // This thread's budget is exhausted.
   // The caller needs another plan. InlineFilter saw too few matches, FloodFill did not reach the
   // expected number, or TwoHop was given a beam of width 0.
   kSparse,
@@ -22,13 +22,11 @@ enum class TraversalResult {
 class FilteredGraphSearch {
  public:
   FilteredGraphSearch(const Graph& graph, const Scorer& scorer, SlotFilter& filter,
-                      uint64_t slot_limit, const SearchLimit& limit, GraphSearchScratch* scratch)
+                      uint64_t slot_limit, GraphSearchScratch* scratch)
       : graph_(graph),
         scorer_(scorer),
         filter_(filter),
         slot_limit_(slot_limit),
-        limit_(limit),
-        nodes_per_limit_check_(filter.has_predicate() ? 1 : kNodesPerLimitCheck),
         scratch_(*scratch) {}
 
   struct InlineFilterBounds {
@@ -70,8 +68,6 @@ class FilteredGraphSearch {
                             const std::vector<Slot>& flood_seeds);
 
  private:
-  static constexpr uint32_t kNodesPerLimitCheck = 64;
-
   void ComputeDistances(const Prepared& query, size_t count);
   // Gathers the unvisited matches within two hops of `node` into the scratch and returns their
   // number.
@@ -80,7 +76,7 @@ class FilteredGraphSearch {
   void MeasureIntoPool(const Prepared& query, size_t count);
   TraversalResult ExpandTwoHops(const Prepared& query, const Beam& beam);
   void FloodNeighbors(Slot node);
-  // These return false if the search limit was exceeded.
+  // These return false if the budget is exhausted.
   bool FloodFrom(const std::vector<Slot>& flood_seeds, size_t flooded_max);
   bool ContinueFlood(size_t first, size_t flooded_max);
   bool SearchBorder();
@@ -89,10 +85,6 @@ class FilteredGraphSearch {
   const Scorer& scorer_;
   SlotFilter& filter_;
   const uint64_t slot_limit_;
-  const SearchLimit& limit_;
-  // 1 if there is a predicate, because one expansion can call it a thousand times and it may be
-  // arbitrarily slow.
-  const uint32_t nodes_per_limit_check_;
   GraphSearchScratch& scratch_;
   std::vector<Slot> seeds_;
   std::vector<Slot> flooded_;

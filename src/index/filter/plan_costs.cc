@@ -22,12 +22,12 @@ constexpr size_t kFilterCheckNodes = 32;
 // Calls `piece`, which returns its number of operations, `repeats` times. Returns the median
 // nanoseconds per operation, which is robust against preemption, or 0 if there are no measurements.
 template <typename Piece>
-double MedianCost(const SearchLimit& limit, size_t repeats, Piece&& piece) {
+double MedianCost(const Clock& clock, size_t repeats, Piece&& piece) {
   std::vector<double> costs;
-  for (size_t i = 0; i < repeats && !limit.Exceeded(); ++i) {
-    const TimePoint start = limit.clock->Now();
+  for (size_t i = 0; i < repeats && ChargeWork(work::kLookup); ++i) {
+    const TimePoint start = clock.Now();
     const size_t done = piece(i);
-    const Duration time = limit.clock->Now() - start;
+    const Duration time = clock.Now() - start;
     if (done > 0) costs.push_back(static_cast<double>(time.count()) / static_cast<double>(done));
   }
   if (costs.empty()) return 0;
@@ -70,7 +70,7 @@ double ScanOnce(const CostSample& sample, const Prepared& query, const std::vect
   float distances[kRowsPerBatch];
   size_t living = 0;
   const size_t chunks = slots.size() / kRowsPerChunk;
-  const double cost = MedianCost(sample.limit, chunks, [&](size_t chunk) {
+  const double cost = MedianCost(sample.clock, chunks, [&](size_t chunk) {
     for (size_t batch = 0; batch * kRowsPerBatch < kRowsPerChunk; ++batch) {
       const Slot* first = &slots[chunk * kRowsPerChunk + batch * kRowsPerBatch];
       for (size_t i = 0; i < kRowsPerBatch; ++i) {
@@ -108,10 +108,10 @@ double MeasureExpansion(const CostSample& sample, const std::vector<Slot>& nodes
                         GraphSearchScratch* scratch) {
   const GraphSearcher graph_searcher(sample.graph, sample.scorer, sample.slot_count);
   Prepared query;
-  return MedianCost(sample.limit, nodes.size(), [&](size_t i) {
+  return MedianCost(sample.clock, nodes.size(), [&](size_t i) {
     sample.scorer.PrepareSlot(nodes[i], &query);
     graph_searcher.Descend(query, sample.entry, 0, kSampleEf, scratch);
-    graph_searcher.SearchLayer(query, 0, {.width = kSampleEf}, sample.limit, scratch);
+    graph_searcher.SearchLayer(query, 0, {.width = kSampleEf}, scratch);
     return scratch->pool.size();
   });
 }
@@ -124,7 +124,7 @@ double MeasureFilterCheck(const CostSample& sample, const std::vector<Slot>& nod
   const uint32_t degree = sample.graph.degree_max(0);
   std::vector<Slot> between;
   size_t passed = 0;
-  const double cost = MedianCost(sample.limit, nodes.size(), [&](size_t i) {
+  const double cost = MedianCost(sample.clock, nodes.size(), [&](size_t i) {
     sample.graph.CopyLinks(nodes[i], 0, &between);
     for (const Slot node : between) PrefetchLinks(sample.graph, node);
     size_t checked = 0;
@@ -190,7 +190,7 @@ std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScrat
     near.push_back(scratch->pool[i].slot);
   }
   measured.filter_check = MeasureFilterCheck(sample, near, scratch);
-  if (sample.limit.Exceeded()) return std::nullopt;
+  if (!ChargeWork(work::kLookup)) return std::nullopt;
   const bool all = measured.far_scan_row > 0 && measured.scan_row[0] > 0 &&
                    measured.scan_row[1] > 0 && measured.expand > 0 && measured.filter_check > 0;
   return all ? measured : costs;

@@ -6,6 +6,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "base/clock.h"
 #include "base/mutex.h"
 #include "index/graph/graph_search.h"
 #include "index/memory/slot_bitmap.h"
@@ -41,12 +42,12 @@ struct CostSample {
   const SlotBitmap& live;
   uint64_t slot_count;
   Graph::Entry entry;
-  const SearchLimit& limit;  // Limit of the search that triggered the measurement.
+  const Clock& clock;
 };
 
 // Measures all costs, which takes a few milliseconds. Requires an epoch guard. Returns the default
-// costs if measuring is impossible (the clock does not advance), and nullopt if the limit was
-// exceeded.
+// costs if measuring is impossible (the clock does not advance), and nullopt if this thread's
+// budget is exhausted.
 std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScratch* scratch);
 
 // Caches the plan costs of an index. The first search that needs them measures them, once the index

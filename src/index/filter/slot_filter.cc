@@ -8,8 +8,6 @@ namespace {
 
 // Number of matches sampled to estimate the selectivity.
 constexpr size_t kEstimateSample = 32;
-// A predicate call may take microseconds.
-constexpr uint64_t kTriesPerLimitCheck = 64;
 
 }  // namespace
 
@@ -93,20 +91,20 @@ uint64_t SlotFilter::EstimateCount(uint64_t slot_count, uint64_t live_count) {
   return std::min(*count_, live_count);
 }
 
-void SlotFilter::Sample(uint64_t slot_count, size_t count, uint64_t tries, const SearchLimit& limit,
+void SlotFilter::Sample(uint64_t slot_count, size_t count, uint64_t tries,
                         std::vector<Slot>* slots) {
   slots->clear();
   if (slots_ != nullptr) {
-    SampleBitmap(slot_count, count, tries, limit, slots);
+    SampleBitmap(slot_count, count, tries, slots);
   } else {
-    SampleLive(slot_count, count, tries, limit, slots);
+    SampleLive(slot_count, count, tries, slots);
   }
 }
 
 // Picks the first slot at or after a random position in a random container. The seed is
 // deterministic, so repeating a search gives the same results.
 size_t SlotFilter::SampleBitmap(uint64_t slot_count, size_t count, uint64_t tries,
-                                const SearchLimit& limit, std::vector<Slot>* slots) {
+                                std::vector<Slot>* slots) {
   const roaring_array_t& containers = slots_->high_low_container;
   if (containers.size == 0) return 0;
   Random random(slot_count);
@@ -114,7 +112,7 @@ size_t SlotFilter::SampleBitmap(uint64_t slot_count, size_t count, uint64_t trie
   roaring_init_iterator(slots_, &iterator);
   size_t checked = 0;
   for (uint64_t i = 0; i < tries && slots->size() < count; ++i) {
-    if (i % kTriesPerLimitCheck == kTriesPerLimitCheck - 1 && limit.Exceeded()) break;
+    if (!ChargeWork(work::kLookup)) break;
     const uint64_t container = random.Below(static_cast<uint64_t>(containers.size));
     const auto from = static_cast<uint32_t>(uint32_t{containers.keys[container]} << 16 |
                                             (random.Next() & 0xffff));
@@ -129,7 +127,7 @@ size_t SlotFilter::SampleBitmap(uint64_t slot_count, size_t count, uint64_t trie
 // The first samples are independent. Later ones are taken in runs of consecutive slots, which are
 // cheaper for a predicate to evaluate.
 size_t SlotFilter::SampleLive(uint64_t slot_count, size_t count, uint64_t tries,
-                              const SearchLimit& limit, std::vector<Slot>* slots) {
+                              std::vector<Slot>* slots) {
   constexpr uint64_t kRandomSamples = 1024;
   constexpr uint64_t kRun = 64;
   if (slot_count == 0) return 0;
@@ -137,7 +135,7 @@ size_t SlotFilter::SampleLive(uint64_t slot_count, size_t count, uint64_t tries,
   size_t checked = 0;
   uint64_t place = 0;
   for (uint64_t i = 0; i < tries && slots->size() < count; ++i) {
-    if (i % kTriesPerLimitCheck == kTriesPerLimitCheck - 1 && limit.Exceeded()) break;
+    if (!ChargeWork(work::kLookup)) break;
     place =
         i < kRandomSamples || i % kRun == 0 ? random.Below(slot_count) : (place + 1) % slot_count;
     const auto slot = static_cast<Slot>(place);

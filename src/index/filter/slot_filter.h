@@ -63,13 +63,11 @@ class SlotFilter {
   // otherwise estimates it on the first call.
   uint64_t EstimateCount(uint64_t slot_count, uint64_t live_count);
   // Samples up to `count` matching slots below `slot_count`, possibly with repeats. Returns fewer
-  // if `tries` attempts (by default 16 per slot) or the search limit are exhausted.
-  void Sample(uint64_t slot_count, size_t count, const SearchLimit& limit,
-              std::vector<Slot>* slots) {
-    Sample(slot_count, count, count * kTriesFactor, limit, slots);
+  // if `tries` attempts (by default 16 per slot) or this thread's budget are exhausted.
+  void Sample(uint64_t slot_count, size_t count, std::vector<Slot>* slots) {
+    Sample(slot_count, count, count * kTriesFactor, slots);
   }
-  void Sample(uint64_t slot_count, size_t count, uint64_t tries, const SearchLimit& limit,
-              std::vector<Slot>* slots);
+  void Sample(uint64_t slot_count, size_t count, uint64_t tries, std::vector<Slot>* slots);
 
  private:
   static constexpr uint8_t kLookupsBeforeConversion = 100;
@@ -100,10 +98,8 @@ class SlotFilter {
   }
   void ConvertToBitset(Block* block);
   // These append up to `count` matching slots and return the number of slots tested.
-  size_t SampleBitmap(uint64_t slot_count, size_t count, uint64_t tries, const SearchLimit& limit,
-                      std::vector<Slot>* slots);
-  size_t SampleLive(uint64_t slot_count, size_t count, uint64_t tries, const SearchLimit& limit,
-                    std::vector<Slot>* slots);
+  size_t SampleBitmap(uint64_t slot_count, size_t count, uint64_t tries, std::vector<Slot>* slots);
+  size_t SampleLive(uint64_t slot_count, size_t count, uint64_t tries, std::vector<Slot>* slots);
 
   const SlotBitmap& live_;
   const roaring_bitmap_t* const slots_;

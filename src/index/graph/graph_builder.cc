@@ -129,8 +129,7 @@ bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::En
 // Searches one layer and fills scratch->candidates. Returns the number of live candidates.
 size_t GraphBuilder::FindCandidates(const GraphSearcher& graph_searcher, Slot slot, int level,
                                     size_t ef, LinkScratch* scratch) {
-  graph_searcher.SearchLayer(scratch->node, level, {.width = ef}, SearchLimit{},
-                             &scratch->graph_search);
+  graph_searcher.SearchLayer(scratch->node, level, {.width = ef}, &scratch->graph_search);
   const CandidatePool& pool = scratch->graph_search.pool;
   scratch->candidates.clear();
   size_t live_count = 0;

@@ -59,7 +59,7 @@ Candidate GraphSearcher::Descend(const Prepared& query, Graph::Entry entry, int 
   const size_t beam = std::clamp<size_t>(ef / kDescentBeamDivisor, 1, kDescentBeamMax);
   scratch->starts.assign(1, {scorer_.Distance(query, entry.slot), entry.slot});
   for (int l = entry.level; l > level; --l) {
-    SearchLayer(query, l, {.width = beam}, SearchLimit{}, scratch);
+    SearchLayer(query, l, {.width = beam}, scratch);
     scratch->starts.assign(1, scratch->pool[0]);
   }
   if (level == 0 && query.length == 0) AddMaxNormStarts(query, ef, &scratch->starts);
@@ -89,14 +89,14 @@ void GraphSearcher::StartFromResults(GraphSearchScratch* scratch) {
 // Tracks visited nodes in the smaller of two structures: a VisitedSet, which has one bit per slot,
 // or a VisitedFilter, which is sized by the beam.
 bool GraphSearcher::SearchLayer(const Prepared& query, int level, const Beam& beam,
-                                const SearchLimit& limit, GraphSearchScratch* scratch) const {
+                                GraphSearchScratch* scratch) const {
   return scorer_.WithRows([&](const auto& rows) {
     VisitedSet* const all = &scratch->visited;
-    if (level > 0) return Run<false>(query, level, beam, limit, rows, all, scratch);
+    if (level > 0) return Run<false>(query, level, beam, rows, all, scratch);
     if (VisitedFilter::BytesOf(beam.width) >= slot_limit_ / 8) {
-      return Run<true>(query, level, beam, limit, rows, all, scratch);
+      return Run<true>(query, level, beam, rows, all, scratch);
     }
-    return Run<true>(query, level, beam, limit, rows, &scratch->filter, scratch);
+    return Run<true>(query, level, beam, rows, &scratch->filter, scratch);
   });
 }
 
@@ -135,10 +135,9 @@ void GraphSearcher::PrefetchNextRows(const CandidatePool& pool, const Rows& rows
 }
 
 template <bool kBase, typename Visited, typename Rows>
-bool GraphSearcher::Run(const Prepared& query, int level, const Beam& beam,
-                        const SearchLimit& limit, const Rows& rows, Visited* visited,
-                        GraphSearchScratch* scratch) const {
-  constexpr uint32_t kNodesPerLimitCheck = 64;
+bool GraphSearcher::Run(const Prepared& query, int level, const Beam& beam, const Rows& rows,
+                        Visited* visited, GraphSearchScratch* scratch) const {
+  constexpr uint32_t kNodesPerCharge = 64;
   // VisitedFilter is used only when the index is much larger than the CPU caches.
   constexpr bool kIsLarge = std::is_same_v<Visited, VisitedFilter>;
   const bool rows_ahead = kIsLarge && scorer_.row_bytes() <= kAheadRowBytesMax;
@@ -162,7 +161,7 @@ bool GraphSearcher::Run(const Prepared& query, int level, const Beam& beam,
       });
       continue;
     }
-    if (expanded % kNodesPerLimitCheck == 0 && limit.Exceeded(kNodesPerLimitCheck * work::kRecord))
+    if (expanded % kNodesPerCharge == 0 && !ChargeWork(kNodesPerCharge * work::kRecord))
       return false;
     const size_t count = Gather(node, kBase ? 0 : level, rows, visited, scratch);
     compared += count;

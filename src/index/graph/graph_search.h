@@ -6,7 +6,6 @@
 #include <vector>
 
 #include "base/budget.h"
-#include "base/clock.h"
 #include "base/error.h"
 #include "index/graph/candidate_pool.h"
 #include "index/graph/graph.h"
@@ -30,32 +29,6 @@ struct GraphSearchScratch {
   std::array<const std::byte*, kDegreeMax> rows;
   std::array<float, kDegreeMax> distances;
 };
-
-// The deadline and cancellation flag of a search. A graph search checks them every 64 nodes.
-struct SearchLimit {
-  const Clock* clock = nullptr;
-  Deadline deadline = kNoDeadline;
-  const std::atomic<bool>* cancelled = nullptr;
-
-  bool Cancelled() const {
-    return cancelled != nullptr && cancelled->load(std::memory_order_relaxed);
-  }
-  // Also charges the work done since the last call to this thread's budget.
-  bool Exceeded(uint64_t work_units = work::kLookup) const {
-    return !ChargeWork(work_units) || Cancelled() ||
-           (deadline != kNoDeadline && clock->Now() >= deadline);
-  }
-};
-
-// Returns the error for an exceeded limit: DEADLINE_EXCEEDED, CANCELLED or LIMIT_EXCEEDED.
-inline Status LimitError(const SearchLimit& limit) {
-  VECTRON_RETURN_IF_ERROR(CheckBudget());
-  if (limit.Cancelled()) return MakeError(Reason::kCancelled, "the search was cancelled");
-  return MakeError(Reason::kDeadlineExceeded, "the search's deadline passed");
-}
-inline Status CheckLimit(const SearchLimit& limit) {
-  return limit.Exceeded() ? LimitError(limit) : OkStatus();
-}
 
 // Defines which candidates a search keeps and expands (adaptive ef). It keeps the `width` nearest,
 // plus those almost as near as the `k`-th, up to `expansion_max` times `width` in total. When
@@ -106,9 +79,9 @@ class GraphSearcher {
 
   // Runs a best-first search of `level` from scratch->starts. On layer 0, a search that ends far
   // from the query continues from the extra entry points. Leaves the results in scratch->pool,
-  // which is full unless fewer nodes than the beam width were found. Returns false if the limit was
-  // exceeded.
-  bool SearchLayer(const Prepared& query, int level, const Beam& beam, const SearchLimit& limit,
+  // which is full unless fewer nodes than the beam width were found. Returns false if this
+  // thread's budget is exhausted.
+  bool SearchLayer(const Prepared& query, int level, const Beam& beam,
                    GraphSearchScratch* scratch) const;
   // Makes the results of the last search the entry points of the next one.
   static void StartFromResults(GraphSearchScratch* scratch);
@@ -133,8 +106,8 @@ class GraphSearcher {
   template <typename Rows>
   void PrefetchNextRows(const CandidatePool& pool, const Rows& rows) const;
   template <bool kBase, typename Visited, typename Rows>
-  bool Run(const Prepared& query, int level, const Beam& beam, const SearchLimit& limit,
-           const Rows& rows, Visited* visited, GraphSearchScratch* scratch) const;
+  bool Run(const Prepared& query, int level, const Beam& beam, const Rows& rows, Visited* visited,
+           GraphSearchScratch* scratch) const;
 
   const Graph& graph_;
   const Scorer& scorer_;

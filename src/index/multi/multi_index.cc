@@ -8,8 +8,8 @@
 #include <roaring/roaring.hh>
 
 #include "base/budget.h"
+#include "base/charged_sort.h"
 #include "base/check.h"
-#include "index/graph/graph_search.h"
 #include "index/multi/multi_checkpoint.h"
 #include "index/search/hit_order.h"
 
@@ -175,7 +175,6 @@ StatusOr<std::vector<Hit>> MultiIndex::Search(std::span<const float> query,
         fmt::format("query has {} components, which is not a positive multiple of the dimension {}",
                     query.size(), options_.dimension));
   }
-  const SearchLimit limit{options_.clock, options.deadline, options.cancelled};
   const HitOrder order(options_.metric, options, DotProductScale());
   const auto passes = [&](Slot slot) {
     return (options.filter_slots == nullptr ||
@@ -185,13 +184,13 @@ StatusOr<std::vector<Hit>> MultiIndex::Search(std::span<const float> query,
   std::vector<Hit> hits;
   VECTRON_RETURN_IF_ERROR(ForEach(CopyChunks(), [&](Slot slot, const Document& document) -> Status {
     if (!passes(slot)) return OkStatus();
-    VECTRON_RETURN_IF_ERROR(CheckLimit(limit));
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
     const Hit hit{slot, Distance(query, document.values), document.label};
     if (order.IsAfterCursor(hit)) hits.push_back(hit);
     return OkStatus();
   }));
   const size_t count = std::min<size_t>(options.k, hits.size());
-  std::partial_sort(hits.begin(), hits.begin() + static_cast<ptrdiff_t>(count), hits.end(), order);
+  if (!ChargedSort(&hits, order, count)) return CheckBudget();
   hits.resize(count);
   return hits;
 }

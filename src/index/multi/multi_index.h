@@ -21,7 +21,7 @@ struct MultiIndexOptions {
   uint32_t dimension = 0;
   Metric metric = Metric::kCosine;
   uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // For deadlines. Must outlive the index.
+  const Clock* clock = &SystemClock();  // Paces checkpoints. Must outlive the index.
 };
 
 // An index of multi-vector documents for late interaction. A document's score is the sum, over the

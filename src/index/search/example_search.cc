@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/budget.h"
+#include "base/charged_sort.h"
 #include "base/random.h"
 #include "index/search_trace.h"
 
@@ -49,6 +50,9 @@ struct Scored {
   float score = 0;
 };
 
+// Memory per candidate besides its distances: its Hit, its hash table entry and its Scored.
+constexpr size_t kCandidateBytes = 96;
+
 // Orders hits by descending score.
 class ScoredOrder {
  public:
@@ -67,8 +71,8 @@ class ScoredOrder {
   // Returns the best k hits, with unique labels.
   std::vector<ScoredHit> Best(std::vector<Scored> scored) const {
     std::erase_if(scored, [this](const Scored& hit) { return !IsAfterCursor(hit); });
-    std::sort(scored.begin(), scored.end(), *this);
     std::vector<ScoredHit> best;
+    if (!ChargedSort(&scored, *this)) return best;
     absl::flat_hash_set<uint64_t> labels;
     for (const Scored& hit : scored) {
       if (best.size() == options_.k) break;
@@ -128,7 +132,8 @@ class ExampleSearch {
                                index_.Search(query_.vectors()[i], passing));
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
       if (i == 0) {
-        VECTRON_RETURN_IF_ERROR(memory.Add(hits.size() * width * sizeof(float)));
+        VECTRON_RETURN_IF_ERROR(
+            memory.Add(hits.size() * (kCandidateBytes + width * sizeof(float))));
         distances.resize(hits.size() * width);
       }
       for (const Hit& hit : hits) {
@@ -147,6 +152,7 @@ class ExampleSearch {
     const Metric metric = index_.options().metric;
     for (size_t i = 0; i < found.size(); ++i) {
       if (known[i] != width) continue;
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(width * work::kStep));
       found[i].score = query_.Score(metric, std::span(distances).subspan(i * width, width));
       scored_.push_back(found[i]);
     }
@@ -172,6 +178,7 @@ class ExampleSearch {
 
   Status ScoreCandidates(const Roaring& candidates) {
     if (candidates.isEmpty()) return OkStatus();
+    VECTRON_RETURN_IF_ERROR(memory_.Add(candidates.cardinality() * 2 * sizeof(Scored)));
     SearchOptions passing = options_;
     passing.filter = nullptr;
     passing.filter_slots = &candidates.roaring;
@@ -242,6 +249,7 @@ class ExampleSearch {
   const ScoredOrder order_{options_};
   std::vector<Scored> scored_;
   absl::flat_hash_set<Slot> seen_;
+  MemoryCharge memory_;  // Covers scored_ and seen_ over the rounds of a graph search.
 };
 
 }  // namespace
@@ -383,7 +391,9 @@ StatusOr<std::vector<Scored>> ScoreAllHits(uint64_t live_count, Metric metric,
     for (const Hit& hit : hits) {
       auto& hit_distances = distances[{hit.slot, hit.label}];
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
-      if (hit_distances.empty()) VECTRON_RETURN_IF_ERROR(memory.Add(example_count * sizeof(float)));
+      if (hit_distances.empty()) {
+        VECTRON_RETURN_IF_ERROR(memory.Add(kCandidateBytes + example_count * sizeof(float)));
+      }
       hit_distances.resize(example_count);
       hit_distances[i] = hit.distance;
     }
@@ -391,6 +401,7 @@ StatusOr<std::vector<Scored>> ScoreAllHits(uint64_t live_count, Metric metric,
   std::vector<Scored> scored;
   scored.reserve(distances.size());
   for (const auto& [place, hit_distances] : distances) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(example_count * work::kStep));
     scored.push_back({place.first, place.second, query.Score(metric, hit_distances)});
   }
   return scored;
@@ -412,7 +423,7 @@ void AddUnrelated(const SparseIndex& index, const ExampleQuery& query, const Sea
   std::priority_queue<Scored, std::vector<Scored>, ScoredOrder> best(order);
   index.ForEachLive([&](Slot slot, uint64_t label) {
     const Scored hit{slot, label, score};
-    if (related.contains(slot) || !order.IsAfterCursor(hit)) return;
+    if (!ChargeWork(work::kLookup) || related.contains(slot) || !order.IsAfterCursor(hit)) return;
     if (options.filter_slots != nullptr && !roaring_bitmap_contains(options.filter_slots, slot))
       return;
     if (best.size() == options.k && !order(hit, best.top())) return;

@@ -6,13 +6,15 @@
 #include <limits>
 #include <utility>
 
+#include "base/charged_sort.h"
 #include "index/search/slot_scan.h"
 
 namespace vectron::index {
 namespace {
 
 // Number of candidates buffered before rescoring, so that the nearest can be rescored first.
-constexpr size_t kGathered = 256;
+constexpr size_t kGatheredMin = 256;
+constexpr size_t kGatheredMax = 16'384;
 constexpr size_t kRescoreBatch = 16;
 
 }  // namespace
@@ -30,7 +32,7 @@ bool FullScan::Run(std::span<const float> query, size_t count, std::vector<Hit>*
     if (accuracy_ == CodeAccuracy::kBounded) scorer = scorer.OnFloats();
     accuracy_ = CodeAccuracy::kBounded;
   }
-  std::sort(best_.begin(), best_.end(), order_);
+  if (!ChargedSort(&best_, order_)) return false;
   *hits = std::move(best_);
   return true;
 }
@@ -50,7 +52,7 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
   best_.clear();
   std::vector<Candidate>& candidates = scratch_.candidates;
   candidates.clear();
-  const size_t gathered_max = std::max(kGathered, std::min<size_t>(count_, core_.SlotCount()));
+  const size_t gathered_max = std::clamp(count_, kGatheredMin, kGatheredMax);
   bool finished = true;
   const auto take = [&](float distance, Slot slot) {
     if (distance > code_distance_max_) return;
@@ -63,8 +65,7 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
   const auto next = [&](size_t count_max, Slot* slots) {
     return finished ? slot_iterator.Next(count_max, slots) : 0;
   };
-  if (!ScanSlots(scorer, scratch_.query, limit_, next, take) || !finished ||
-      !RescoreCandidates(scorer)) {
+  if (!ScanSlots(scorer, scratch_.query, next, take) || !finished || !RescoreCandidates(scorer)) {
     return false;
   }
   if (core_.unindexed.End().position == cursor.position) return true;
@@ -77,8 +78,7 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
       return !found.contains(slot) && filter_.IsLiveInBitmap(slot);
     });
   };
-  return ScanSlots(scorer, scratch_.query, limit_, next_put, take) && finished &&
-         RescoreCandidates(scorer);
+  return ScanSlots(scorer, scratch_.query, next_put, take) && finished && RescoreCandidates(scorer);
 }
 
 // Rescores the buffered candidates that could be in the top k, nearest first, and clears the
@@ -108,8 +108,8 @@ bool FullScan::RescoreBatch(const Scorer& scorer, size_t first, size_t count) {
   std::array<Slot, kRescoreBatch> slots;
   std::array<const std::byte*, kRescoreBatch> rows;
   std::array<float, kRescoreBatch> distances;
-  // The predicate is evaluated only here, and it may be arbitrarily slow.
-  if (filter_.has_predicate() && limit_.Exceeded()) return false;
+  // Covers the predicate, which is evaluated only here, and the heap of hits.
+  if (!ChargeWork(count * work::kLookup)) return false;
   size_t passed = 0;
   for (size_t i = 0; i < count; ++i) {
     if (!filter_.PassesPredicate(batch[i].slot)) continue;

@@ -32,11 +32,10 @@ struct SearchScratch {
 class FullScan {
  public:
   // scratch->exact_query must be prepared.
-  FullScan(const IndexCore& core, const SearchLimit& limit, const HitOrder& order,
-           SlotFilter& filter, SearchScratch* scratch)
-      : core_(core), limit_(limit), order_(order), filter_(filter), scratch_(*scratch) {}
+  FullScan(const IndexCore& core, const HitOrder& order, SlotFilter& filter, SearchScratch* scratch)
+      : core_(core), order_(order), filter_(filter), scratch_(*scratch) {}
 
-  // Stores up to `count` best hits in `hits`. Returns false if the limit was exceeded.
+  // Stores up to `count` best hits in `hits`. Returns false if the budget is exhausted.
   bool Run(std::span<const float> query, size_t count, std::vector<Hit>* hits);
 
  private:
@@ -46,13 +45,12 @@ class FullScan {
   bool Scan(std::span<const float> query, const Scorer& scorer);
   // Returns whether accuracy_ is still valid, given any vectors added during the scan.
   bool AccuracyStillHolds(const Scorer& scorer) const;
-  // These return false if the limit was exceeded.
+  // These return false if the budget is exhausted.
   bool RescoreCandidates(const Scorer& scorer);
   bool RescoreBatch(const Scorer& scorer, size_t first, size_t count);
   void Offer(float distance, Slot slot);
 
   const IndexCore& core_;
-  const SearchLimit& limit_;
   const HitOrder& order_;
   SlotFilter& filter_;
   SearchScratch& scratch_;

@@ -8,6 +8,7 @@
 #include <limits>
 #include <set>
 
+#include "base/budget.h"
 #include "index/search/result_page.h"
 #include "index/search/search_cursor.h"
 #include "index/testing/fixtures.h"
@@ -269,51 +270,35 @@ TEST_F(Search, RangeSearchReportsErrors) {
   none.k = 0;
   EXPECT_EQ(ReasonOf(index_->SearchWithin(queries_[0], 1, none).status()),
             Reason::kInvalidArgument);
-  SearchOptions late;
-  late.deadline = SystemClock().Now() - std::chrono::milliseconds(1);
-  EXPECT_EQ(ReasonOf(index_->SearchWithin(queries_[0], 1, late).status()),
-            Reason::kDeadlineExceeded);
+  Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
+  const BudgetScope scope(&expired);
+  ASSERT_FALSE(CheckBudget().ok());
+  EXPECT_EQ(ReasonOf(index_->SearchWithin(queries_[0], 1, {}).status()), Reason::kDeadlineExceeded);
 }
 
-// A clock that advances by one millisecond on every read.
-class SlowClock final : public Clock {
- public:
-  TimePoint Now() const override { return TimePoint(std::chrono::milliseconds(++calls_)); }
-  int64_t WallTimeMs() const override { return 0; }
-  int64_t calls() const { return calls_; }
-
- private:
-  mutable int64_t calls_ = 0;
-};
-
-TEST(SearchLimits, ChecksDeadlineEvery64NodesAndBeforePredicate) {
-  const SlowClock clock;
+TEST(SearchLimits, EveryTraversalChargesItsNodesAndStopsWithItsBudget) {
   IndexOptions options;
   options.dimension = kDimension;
-  options.clock = &clock;
   const auto index = MakeIndex(options);
   PutAll(*index, ClusteredVectors(kCount, kDimension, 1));
   LinkAll(*index);
   const auto query = ClusteredVectors(1, kDimension, 2)[0];
-  const auto search_until = [&](int64_t deadline_ms, FilterPlan plan) {
+  const auto search_with = [&](Budget* budget, FilterPlan plan) {
     SearchOptions search;
     search.ef = 1280;
-    search.deadline = TimePoint(std::chrono::milliseconds(deadline_ms));
     search.filter_plan = plan;
     if (plan != FilterPlan::kAuto) search.filter = [](Slot slot) { return slot % 8 != 0; };
+    const BudgetScope scope(budget);
     return index->Search(query, search).status();
   };
   // kAuto runs without a filter.
   for (const auto plan : {FilterPlan::kAuto, FilterPlan::kTwoHop, FilterPlan::kInline}) {
-    int64_t before = clock.calls();
-    EXPECT_TRUE(search_until(1'000'000, plan).ok());
-    const int64_t calls = clock.calls() - before;
-    EXPECT_GE(calls, 1280 / 64);
-    EXPECT_LE(calls, plan == FilterPlan::kAuto ? kCount / 64 + 2 : kCount);
-    // Let the deadline expire in mid-search.
-    before = clock.calls();
-    EXPECT_EQ(ReasonOf(search_until(before + 10, plan)), Reason::kDeadlineExceeded);
-    EXPECT_EQ(clock.calls() - before, 10);
+    Budget ample({.work_max = UINT64_MAX});
+    EXPECT_TRUE(search_with(&ample, plan).ok());
+    EXPECT_GE(ample.work_used(), 1000 * work::kRecord);
+    Budget small({.work_max = 1});
+    EXPECT_EQ(ReasonOf(search_with(&small, plan)), Reason::kLimitExceeded);
+    EXPECT_LT(small.work_used(), ample.work_used() / 2);
   }
 }
 
@@ -327,9 +312,11 @@ TEST(SearchLimits, CancellationAbortsWholeBatch) {
   std::atomic<bool> cancelled = false;
   uint64_t checked = 0;
   SearchOptions search;
-  search.cancelled = &cancelled;
+  Budget budget({.cancelled = &cancelled});
+  const BudgetScope scope(&budget);
   search.filter = [&](Slot) {
     cancelled = ++checked > 200;
+    CheckBudget().IgnoreError();
     return true;
   };
   search.filter_plan = FilterPlan::kScan;
@@ -444,12 +431,14 @@ TEST_F(Search, CursorReturnsEachLabelOnce) {
 }
 
 TEST_F(Search, CursorPropagatesErrors) {
-  std::atomic<bool> cancelled = true;
-  SearchOptions options;
-  options.cancelled = &cancelled;
-  SearchCursor cursor(*index_, queries_[0], options);
-  EXPECT_EQ(ReasonOf(cursor.Next(10).status()), Reason::kCancelled);
-  cancelled = false;
+  SearchCursor cursor(*index_, queries_[0], {});
+  {
+    const std::atomic<bool> cancelled = true;
+    Budget budget({.cancelled = &cancelled});
+    const BudgetScope scope(&budget);
+    ASSERT_FALSE(CheckBudget().ok());
+    EXPECT_EQ(ReasonOf(cursor.Next(10).status()), Reason::kCancelled);
+  }
   EXPECT_EQ(cursor.Next(10)->size(), 10u);
   EXPECT_EQ(ReasonOf(SearchCursor(*index_, {}, {}).Next(1).status()), Reason::kInvalidArgument);
 }

@@ -12,15 +12,14 @@ namespace vectron::index {
 
 // Computes the distances to a sequence of slots. next(count_max, slots) supplies the next batch and
 // returns its size, or 0 at the end. take(distance, slot) is called for each slot. Returns false if
-// the limit was exceeded.
+// this thread's budget is exhausted.
 //
 // The scan is double-buffered: it prefetches one batch while computing the distances of the other.
 template <typename Next, typename Take>
-bool ScanSlots(const Scorer& scorer, const Prepared& query, const SearchLimit& limit, Next&& next,
-               Take&& take) {
+bool ScanSlots(const Scorer& scorer, const Prepared& query, Next&& next, Take&& take) {
   constexpr size_t kBatch = 32;
-  // Maximum number of row bytes and of batches between checks of the limit.
-  constexpr size_t kBytesPerLimitCheck = size_t{2} << 20;
+  // Maximum number of row bytes and of batches between charges.
+  constexpr size_t kBytesPerCheck = size_t{2} << 20;
   constexpr size_t kBatchesPerCheckMax = 32;
   constexpr size_t kBytesPerWorkUnit = 32;
   struct Batch {
@@ -29,15 +28,15 @@ bool ScanSlots(const Scorer& scorer, const Prepared& query, const SearchLimit& l
     std::array<const std::byte*, kBatch> rows;
     std::array<float, kBatch> distances;
   };
-  const size_t batches_per_check = std::clamp<size_t>(
-      kBytesPerLimitCheck / (kBatch * scorer.row_bytes()), 1, kBatchesPerCheckMax);
+  const size_t batches_per_check =
+      std::clamp<size_t>(kBytesPerCheck / (kBatch * scorer.row_bytes()), 1, kBatchesPerCheckMax);
   std::array<Batch, 2> batches;
   Batch* prefetched = &batches[0];
   Batch* current = &batches[1];
   uint64_t compared = 0;
   for (size_t until_check = batches_per_check;; --until_check) {
     if (until_check == 0) {
-      if (limit.Exceeded(batches_per_check * kBatch * scorer.row_bytes() / kBytesPerWorkUnit))
+      if (!ChargeWork(batches_per_check * kBatch * scorer.row_bytes() / kBytesPerWorkUnit))
         return false;
       until_check = batches_per_check;
     }

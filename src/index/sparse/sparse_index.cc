@@ -171,7 +171,7 @@ StatusOr<std::vector<Hit>> SparseIndex::Search(SparseView query,
   VECTRON_RETURN_IF_ERROR(ValidateSparse(query, "query"));
   if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");
   const SparseCore::View view = core_.AcquireView();
-  return SparseSearcher(core_, view.version, *options_.clock, options).Run(query);
+  return SparseSearcher(core_, view.version, options).Run(query);
 }
 
 StatusOr<std::vector<TermWeight>> SparseIndex::GetVector(Slot slot) const {
@@ -196,7 +196,7 @@ StatusOr<SparseIndex::TermCounts> SparseIndex::CountTerms(std::span<const uint32
                                                           const SearchOptions& options) const {
   const SparseCore::View view = core_.AcquireView();
   if (options.filter_slots != nullptr || options.filter) {
-    return CountFiltered(core_, view.version, terms, *options_.clock, options);
+    return CountFiltered(core_, view.version, terms, options);
   }
   TermCounts counts;
   counts.counts.reserve(terms.size());

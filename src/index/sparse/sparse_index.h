@@ -20,7 +20,7 @@ namespace vectron::index {
 
 struct SparseIndexOptions {
   uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // For deadlines. Must outlive the index.
+  const Clock* clock = &SystemClock();  // Paces checkpoints. Must outlive the index.
 };
 
 // An inverted index for exact maximum inner product search over sparse vectors. Only vectors that
@@ -58,7 +58,7 @@ class SparseIndex {
 
   // Returns up to k live vectors with the largest inner products, among those that share a term
   // with the query. Hit::distance is the negated product. Ignores `ef`, `exact` and the filter
-  // planning options. Returns INVALID_ARGUMENT, DEADLINE_EXCEEDED or CANCELLED on failure.
+  // planning options. Returns INVALID_ARGUMENT or the error of this thread's budget on failure.
   StatusOr<std::vector<Hit>> Search(SparseView query, const SearchOptions& options) const;
   // Returns a bit-exact copy of the stored vector, or POINT_NOT_FOUND if `slot` is not live.
   StatusOr<std::vector<TermWeight>> GetVector(Slot slot) const;
@@ -67,10 +67,9 @@ class SparseIndex {
     std::vector<uint64_t> counts;  // Document frequency of each requested term.
     uint64_t live_count = 0;       // Total number of vectors counted.
   };
-  // Counts the live vectors that contain each term and pass the filter. Uses only the filter,
-  // deadline and `cancelled` from `options`. Without a filter it reads no postings, and the counts
-  // may be mutually inconsistent under concurrent writes. Returns DEADLINE_EXCEEDED or CANCELLED on
-  // failure.
+  // Counts the live vectors that contain each term and pass the filter. Uses only the filter from
+  // `options`. Without a filter it reads no postings, and the counts may be mutually inconsistent
+  // under concurrent writes. Fails only if this thread's budget is exhausted.
   StatusOr<TermCounts> CountTerms(std::span<const uint32_t> terms,
                                   const SearchOptions& options) const;
 

@@ -9,6 +9,7 @@
 #include <memory>
 #include <string>
 
+#include "base/budget.h"
 #include "index/sparse/testing/sparse_model.h"
 
 namespace vectron::index {
@@ -242,12 +243,15 @@ TEST(SparseIndexTest, SearchRespectsCancellationAndDeadline) {
   pair.Fill(100, {}, &random);
   const SparseVector query = {{0, 1}, {2, 1}};
   const std::atomic<bool> cancelled{true};
-  SearchOptions options;
-  options.cancelled = &cancelled;
-  EXPECT_EQ(ReasonOf(pair.index.Search(query, options).status()), Reason::kCancelled);
-  options.cancelled = nullptr;
-  options.deadline = SystemClock().Now();
-  EXPECT_EQ(ReasonOf(pair.index.Search(query, options).status()), Reason::kDeadlineExceeded);
+  Budget abandoned({.cancelled = &cancelled});
+  Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
+  const auto search_with = [&](Budget* budget) {
+    const BudgetScope scope(budget);
+    EXPECT_FALSE(CheckBudget().ok());
+    return ReasonOf(pair.index.Search(query, {}).status());
+  };
+  EXPECT_EQ(search_with(&abandoned), Reason::kCancelled);
+  EXPECT_EQ(search_with(&expired), Reason::kDeadlineExceeded);
 }
 
 TEST(SparseIndexTest, MemoryOfDeletedVectorsIsFreed) {

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "base/budget.h"
+#include "base/charged_sort.h"
 #include "index/search_trace.h"
 
 namespace vectron::index {
@@ -20,11 +21,10 @@ constexpr uint64_t kLookupsPerBlock = 16;
 
 }  // namespace
 
-SparseSearcher::SparseSearcher(const SparseCore& core, uint64_t version, const Clock& clock,
+SparseSearcher::SparseSearcher(const SparseCore& core, uint64_t version,
                                const SearchOptions& options)
     : core_(core),
       version_(version),
-      limit_{&clock, options.deadline, options.cancelled},
       options_(options),
       order_(Metric::kDot, options, DotProductScale()) {
   if (options.filter_slots != nullptr) {
@@ -37,14 +37,15 @@ StatusOr<std::vector<Hit>> SparseSearcher::Run(SparseView query) {
   query_ = query;
   terms_.reserve(query.size());
   for (const TermWeight& entry : query) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
     const PostingList* const postings = core_.terms.PostingsOf(entry.term);
     if (postings->block_count() > 0) terms_.push_back({PostingCursor(postings), entry.weight});
   }
   for (uint64_t first = terms_.empty() ? PostingCursor::kEnd : 0; first <= kNoSlot;) {
-    if (limit_.Exceeded(terms_.size() * work::kLookup)) return LimitError(limit_);
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(terms_.size() * work::kLookup));
     first = SearchWindow(first);
   }
-  std::sort(best_.begin(), best_.end(), order_);
+  if (!ChargedSort(&best_, order_)) return CheckBudget();
   return std::move(best_);
 }
 
@@ -203,6 +204,7 @@ void SparseSearcher::Offer(const Candidate& candidate) {
   if (!order_.IsAfterCursor(hit)) return;
   const bool is_full = best_.size() == options_.k;
   if (is_full && !order_(hit, best_.front())) return;
+  if (!ChargeWork(work::kLookup)) return;
   if (options_.filter && !options_.filter(candidate.slot)) return;
   if (is_full) {
     std::pop_heap(best_.begin(), best_.end(), order_);

@@ -24,8 +24,7 @@ namespace vectron::index {
 class SparseSearcher {
  public:
   // Searches the index as of `version`, for which the caller must hold a view.
-  SparseSearcher(const SparseCore& core, uint64_t version, const Clock& clock,
-                 const SearchOptions& options);
+  SparseSearcher(const SparseCore& core, uint64_t version, const SearchOptions& options);
 
   StatusOr<std::vector<Hit>> Run(SparseView query);
 
@@ -75,7 +74,6 @@ class SparseSearcher {
 
   const SparseCore& core_;
   const uint64_t version_;
-  const SearchLimit limit_;
   const SearchOptions& options_;
   const HitOrder order_;
 

@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <span>
 
-#include "base/clock.h"
 #include "base/error.h"
 #include "index/sparse/sparse_core.h"
 #include "index/sparse/sparse_index.h"
@@ -13,7 +12,7 @@ namespace vectron::index {
 // Implements SparseIndex::CountTerms with a filter, as of `version`, for which the caller must hold
 // a view.
 StatusOr<SparseIndex::TermCounts> CountFiltered(const SparseCore& core, uint64_t version,
-                                                std::span<const uint32_t> terms, const Clock& clock,
+                                                std::span<const uint32_t> terms,
                                                 const SearchOptions& options);
 
 }  // namespace vectron::index

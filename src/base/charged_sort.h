@@ -1,0 +1,38 @@
+#pragma once
+
+#include <algorithm>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <vector>
+
+#include "base/budget.h"
+
+namespace vectron {
+
+// Like std::partial_sort, but in steps that charge this thread's budget, so that a request can stop
+// in the middle of a long sort. Returns false, with the elements in any order, if it must stop.
+template <typename Iterator, typename Less>
+bool ChargedSort(Iterator first, Iterator middle, Iterator last, const Less& less) {
+  constexpr ptrdiff_t kStepCountMax = 16'384;
+  if (first >= middle) return true;
+  if (!ChargeWork(static_cast<uint64_t>(last - first) * work::kStep)) return false;
+  if (middle - first <= kStepCountMax) {
+    middle == last ? std::sort(first, last, std::cref(less))
+                   : std::partial_sort(first, middle, last, std::cref(less));
+    return true;
+  }
+  const Iterator median = first + (last - first) / 2;
+  std::nth_element(first, median, last, std::cref(less));
+  return ChargedSort(first, std::min(middle, median), median, less) &&
+         ChargedSort(median + 1, middle, last, less);
+}
+
+// Moves the `count` smallest items to the front, in order. By default it sorts all of them.
+template <typename T, typename Less>
+bool ChargedSort(std::vector<T>* items, const Less& less, size_t count = SIZE_MAX) {
+  const auto sorted_count = static_cast<ptrdiff_t>(std::min(count, items->size()));
+  return ChargedSort(items->begin(), items->begin() + sorted_count, items->end(), less);
+}
+
+}  // namespace vectron
