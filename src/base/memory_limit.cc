@@ -8,6 +8,7 @@
 #include <algorithm>
 #include <cinttypes>
 #include <cstdio>
+#include <string>
 #include <utility>
 
 namespace vectron {
@@ -56,13 +57,22 @@ void MemoryLimit::Cap(size_t* bytes, uint64_t divisor) const {
   *bytes = std::min<uint64_t>(*bytes, limit_bytes_ / divisor);
 }
 
+uint64_t MemoryLimit::GrowthBytesLeft() const {
+  const uint64_t used = UsedBytes() + restart_bytes_;
+  return used < full_bytes_ ? critical_bytes_ - used : 0;
+}
+
 Status MemoryLimit::CheckGrowth(uint64_t bytes) const {
-  const uint64_t used = UsedBytes();
-  if (used < full_bytes_ && used + bytes < critical_bytes_) return OkStatus();
+  if (bytes < GrowthBytesLeft()) return OkStatus();
+  const uint64_t restart_mib = restart_bytes_ >> 20;
+  const std::string restart =
+      restart_mib == 0 ? std::string()
+                       : fmt::format(" and {} MiB are kept for a restart until the next checkpoint",
+                                     restart_mib);
   return MakeError(Reason::kMemoryFull,
-                   fmt::format("{} MiB of memory are in use, too close to --memory-limit-bytes "
+                   fmt::format("{} MiB of memory are in use{}, too close to --memory-limit-bytes "
                                "({} MiB) to add data; reads, deletes and drops continue",
-                               used >> 20, limit_bytes_ >> 20));
+                               UsedBytes() >> 20, restart, limit_bytes_ >> 20));
 }
 
 bool MemoryLimit::Fits(uint64_t bytes) const {

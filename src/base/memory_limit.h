@@ -41,9 +41,15 @@ class MemoryLimit {
   // Lowers the size of a cache or queue to at most 1/`divisor` of the limit.
   void Cap(size_t* bytes, uint64_t divisor) const;
 
-  // Returns MEMORY_FULL unless the pressure is normal and adding `bytes` would not make it
-  // critical.
+  // The bytes that one write may add: 0 if the process is full, otherwise the distance to critical
+  // pressure. Memory that a restart would need counts as used.
+  uint64_t GrowthBytesLeft() const;
+  // Returns MEMORY_FULL unless `bytes` is less than GrowthBytesLeft.
   Status CheckGrowth(uint64_t bytes) const;
+  // Changes one owner's share of the memory that is free now but that a restart would need.
+  void ChangeRestartBytes(uint64_t from_bytes, uint64_t to_bytes) {
+    restart_bytes_ += to_bytes - from_bytes;
+  }
 
   // Returns whether the pressure stays below critical after adding `bytes` and all reservations.
   bool Fits(uint64_t bytes) const;
@@ -59,6 +65,7 @@ class MemoryLimit {
   const uint64_t critical_bytes_;
   const std::function<uint64_t()> measure_;
   std::atomic<uint64_t> reserved_bytes_{0};
+  std::atomic<uint64_t> restart_bytes_{0};
 };
 
 }  // namespace vectron

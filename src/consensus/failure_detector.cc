@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <charconv>
 #include <utility>
 
 namespace vectron::consensus {
@@ -60,6 +61,7 @@ FailureDetector::Changes FailureDetector::Tick(TimePoint now) {
       peer.pressure = MemoryPressure::kNormal;
     }
     if (peer.disk_full_ticks > 0) --peer.disk_full_ticks;
+    if (peer.growth_ticks > 0) --peer.growth_ticks;
     if (peer.disk_stalled_ticks > 0) --peer.disk_stalled_ticks;
     if (peer.congested_ticks > 0) --peer.congested_ticks;
     if (std::exchange(peer.saw_congestion, false)) {
@@ -108,6 +110,11 @@ void FailureDetector::OnPressureMessage(NodeId peer, std::string_view message) {
   if (message == kDiskFull || message == kDiskExhausted) {
     it->second.disk_full_ticks = lifetime_ticks;
     it->second.is_disk_exhausted = message == kDiskExhausted;
+  }
+  if (message.starts_with('g')) {
+    const char* const end = message.data() + message.size();
+    const auto parsed = std::from_chars(message.data() + 1, end, it->second.growth_bytes_left);
+    if (parsed.ec == std::errc()) it->second.growth_ticks = lifetime_ticks;
   }
   for (const MemoryPressure pressure : {MemoryPressure::kFull, MemoryPressure::kCritical}) {
     if (message != PressureMessage(pressure)) continue;
@@ -158,6 +165,15 @@ MemoryPressure FailureDetector::PressureOf(NodeId peer) const {
   MutexLock lock(mutex_);
   const auto it = peers_.find(peer);
   return it == peers_.end() ? MemoryPressure::kNormal : it->second.pressure;
+}
+
+bool FailureDetector::CanGrow(NodeId peer, uint64_t bytes) const {
+  MutexLock lock(mutex_);
+  const auto it = peers_.find(peer);
+  if (it == peers_.end()) return true;
+  const Peer& known = it->second;
+  return known.pressure == MemoryPressure::kNormal &&
+         (known.growth_ticks == 0 || bytes < known.growth_bytes_left);
 }
 
 std::vector<NodeId> FailureDetector::Watched() const {

@@ -78,6 +78,8 @@ class FailureDetector {
   static std::string PressureMessage(MemoryPressure pressure) {
     return {'m', static_cast<char>(pressure)};
   }
+  // Every host repeatedly reports its MemoryLimit::GrowthBytesLeft. Expires like PressureMessage.
+  static std::string GrowthMessage(uint64_t bytes) { return "g" + std::to_string(bytes); }
   // Sent while a host's free disk space is below its reserve. Expires like PressureMessage.
   static constexpr std::string_view kDiskFull = "d";
   // Sent instead of kDiskFull while the host cannot write its log at all.
@@ -87,6 +89,8 @@ class FailureDetector {
   // Records a message about memory, disk or congestion. Ignores other messages.
   void OnPressureMessage(NodeId peer, std::string_view message);
   MemoryPressure PressureOf(NodeId peer) const;
+  // Returns false if `peer` has recently reported that it lacks the memory to add `bytes`.
+  bool CanGrow(NodeId peer, uint64_t bytes) const;
   // Pass this host's node id while its own disk is stalled, and 0 otherwise.
   void SetLocalStall(NodeId self);
   // Returns DISK_FULL if `members` cannot form a quorum for `use` without a peer whose disk is
@@ -110,6 +114,8 @@ class FailureDetector {
     int disk_stalled_ticks = 0;   // Ticks until the last kDiskStalled expires.
     int congested_ticks = 0;      // Ticks until the link no longer counts as congested.
     bool saw_congestion = false;  // This host observed congestion since the last tick.
+    uint64_t growth_bytes_left = 0;
+    int growth_ticks = 0;  // Ticks until `growth_bytes_left` expires.
   };
 
   // Outlasts the extended timeout.

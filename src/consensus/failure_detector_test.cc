@@ -23,6 +23,15 @@ class FailureDetectorTest : public ::testing::Test {
   TimePoint now_;
 };
 
+TEST_F(FailureDetectorTest, APeerLimitsGrowthToTheMemoryThatItRecentlyReported) {
+  EXPECT_TRUE(detector_.CanGrow(kPeer, 1'000));
+  detector_.OnPressureMessage(kPeer, FailureDetector::GrowthMessage(1'000));
+  EXPECT_TRUE(detector_.CanGrow(kPeer, 999));
+  EXPECT_FALSE(detector_.CanGrow(kPeer, 1'000));
+  for (int i = 0; i < 9; ++i) NextTick();
+  EXPECT_TRUE(detector_.CanGrow(kPeer, 1'000));
+}
+
 TEST_F(FailureDetectorTest, UnresponsivePeerIsPingedThenMarkedUnreachable) {
   EXPECT_THAT(NextTick().to_ping, IsEmpty());
   EXPECT_THAT(NextTick().to_ping, ElementsAre(kPeer));

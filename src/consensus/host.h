@@ -60,6 +60,8 @@ struct Proposal {
   WriteSession session;
   std::string command;
   DiskSpaceUse space_use = DiskSpaceUse::kGrowth;
+  // Memory that every voter needs to apply it, beyond a few copies of the command.
+  uint64_t expansion_bytes = 0;
 };
 
 struct Applied {
