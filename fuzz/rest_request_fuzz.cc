@@ -23,7 +23,7 @@ namespace {
 
 using namespace vectron::api::rest;
 
-constexpr vectron::Limits kLimits{.batch_points_max = 64, .batch_queries_max = 8};
+constexpr vectron::Limits kLimits{.batch_queries_max = 8};
 
 // NUMBER_ERROR is tolerated: simdjson rejects some numbers that are valid JSON, such as integers
 // wider than 64 bits.
@@ -43,7 +43,6 @@ void CheckPayload(const std::string& payload) {
 }
 
 void CheckPoints(const std::vector<vectron::Point>& points) {
-  VECTRON_CHECK(points.size() <= kLimits.batch_points_max);
   for (const vectron::Point& point : points) {
     CheckPayload(point.payload);
     for (const vectron::NamedVector& vector : point.vectors) CheckFinite(vector.values);
@@ -54,7 +53,7 @@ void CheckWrites(std::string_view body) {
   for (const WriteParser read :
        {ReadUpsert, ReadUpdateVectors, ReadDelete, ReadDeleteVectors, ReadSetPayload,
         ReadOverwritePayload, ReadDeletePayload, ReadClearPayload}) {
-    const auto write = ParseWrite(body, read, kLimits);
+    const auto write = ParseWrite(body, read);
     if (!write.ok()) continue;
     VECTRON_CHECK(IsJson(body));
     std::visit(
@@ -84,14 +83,14 @@ void CheckReads(std::string_view body) {
     for (const ParsedQuery& query : *queries) CheckQuery(query.tree);
   }
   for (const auto parse : {ParseQuery, ParseSearch, ParseRecommend, ParseDiscover}) {
-    const auto query = parse(body, kLimits);
+    const auto query = parse(body);
     if (!query.ok()) continue;
     VECTRON_CHECK(IsJson(body));
     CheckQuery(query->tree);
   }
-  VECTRON_CHECK(!ParseQueryGroups(body, kLimits).ok() || IsJson(body));
-  VECTRON_CHECK(!ParseMatrix(body, kLimits).ok() || IsJson(body));
-  VECTRON_CHECK(!ParseRetrieve(body, kLimits).ok() || IsJson(body));
+  VECTRON_CHECK(!ParseQueryGroups(body).ok() || IsJson(body));
+  VECTRON_CHECK(!ParseMatrix(body).ok() || IsJson(body));
+  VECTRON_CHECK(!ParseRetrieve(body).ok() || IsJson(body));
   VECTRON_CHECK(!ParseScroll(body).ok() || IsJson(body));
   VECTRON_CHECK(!ParseCount(body).ok() || IsJson(body));
 }

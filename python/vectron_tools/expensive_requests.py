@@ -151,6 +151,7 @@ def amplified(rng):
         "sparse examples": batch(recommend("sparse", "best_score"), 10),
         "dense examples": batch(recommend("dense", "sum_scores"), 20),
         "mmr": batch(nearest | {"query": {"nearest": [1] * 64, "mmr": {}}}, 40),
+        "deep pages": batch(nearest | {"offset": 10**9, "limit": 10**9}, 200),
         "formula": (
             "/points/query",
             {

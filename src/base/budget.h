@@ -26,6 +26,9 @@ inline constexpr uint64_t kTokenizedByte = 16;
 constexpr uint64_t Comparison(size_t size) { return kStep + size / 4; }
 }  // namespace work
 
+// The memory that simdjson's document takes per byte of JSON, in the worst case.
+inline constexpr size_t kJsonDocumentBytesPerByte = 10;
+
 // Memory shared by all requests in flight in a process. Thread-safe.
 class RequestMemoryPool {
  public:

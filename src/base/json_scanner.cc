@@ -9,6 +9,8 @@
 #include <cstring>
 #include <vector>
 
+#include "base/budget.h"
+
 namespace vectron {
 namespace {
 
@@ -62,8 +64,12 @@ void AppendUtf8(unsigned point, std::string* out) {
 
 }  // namespace
 
-JsonScanner::JsonScanner(std::string_view text, size_t depth_max)
-    : begin_(text.data()), end_(begin_ + text.size()), position_(begin_), depth_max_(depth_max) {}
+JsonScanner::JsonScanner(std::string_view text, size_t depth_max, Work cost)
+    : begin_(text.data()),
+      end_(begin_ + text.size()),
+      position_(begin_),
+      depth_max_(depth_max),
+      is_charged_(cost == Work::kCharged) {}
 
 Status JsonScanner::Error(std::string_view message) const {
   return InvalidArgument(fmt::format("{} at byte {}", message, offset()));
@@ -173,6 +179,7 @@ Status JsonScanner::SkipLiteral(std::string_view word) {
 }
 
 Status JsonScanner::SkipValue(size_t depth) {
+  if (is_charged_ && !ChargeWork(work::kStep)) return CheckBudget();
   SkipSpace();
   if (position_ == end_) return Error("unexpected end of input");
   std::string_view ignored;

@@ -17,7 +17,9 @@ namespace vectron {
 // surrogates must be paired, and numbers must be finite as a double.
 class JsonScanner {
  public:
-  JsonScanner(std::string_view text, size_t depth_max);
+  // With kCharged, skipping a container charges this thread's budget for each of its elements.
+  enum class Work { kFree, kCharged };
+  JsonScanner(std::string_view text, size_t depth_max, Work cost = Work::kFree);
 
   void SkipSpace() {
     while (position_ != end_ &&
@@ -60,6 +62,7 @@ class JsonScanner {
   const char* const end_;
   const char* position_;
   const size_t depth_max_;
+  const bool is_charged_;
 };
 
 // Returns the JSON path at `offset` in `text`, such as "a.b[3]", or "" for the root. `text` must be

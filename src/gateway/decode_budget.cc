@@ -11,10 +11,21 @@ thread_local DecodeScope* current_decode_scope = nullptr;
 
 }  // namespace
 
-DecodeScope::DecodeScope(const Budget::Options* options)
-    : options_(options), outer_(std::exchange(current_decode_scope, this)) {}
+std::shared_ptr<MemoryCharge> MakeDecodeCharge(Budget::Options options, Deadline deadline,
+                                               const std::atomic<bool>* cancelled) {
+  if (options.clock != nullptr) options.deadline = deadline;
+  options.cancelled = cancelled;
+  return std::make_shared<MemoryCharge>(std::make_shared<Budget>(std::move(options)));
+}
+
+DecodeScope::DecodeScope(MemoryCharge* memory)
+    : memory_(memory), outer_(std::exchange(current_decode_scope, this)) {}
 
 DecodeScope::~DecodeScope() { current_decode_scope = outer_; }
+
+Budget* DecodeScope::CurrentBudget() {
+  return current_decode_scope == nullptr ? nullptr : current_decode_scope->memory_->budget();
+}
 
 Status ChargeDecoded(size_t bytes) {
   constexpr size_t kChunkBytes = 64 << 10;
@@ -22,8 +33,8 @@ Status ChargeDecoded(size_t bytes) {
   if (scope == nullptr) return OkStatus();
   scope->uncharged_bytes_ += bytes;
   if (scope->uncharged_bytes_ < kChunkBytes) return OkStatus();
-  if (!scope->memory_) scope->memory_.emplace(std::make_shared<Budget>(*scope->options_));
-  return scope->memory_->Add(std::exchange(scope->uncharged_bytes_, 0));
+  VECTRON_RETURN_IF_ERROR(scope->memory_->Add(std::exchange(scope->uncharged_bytes_, 0)));
+  return scope->memory_->budget()->Check();
 }
 
 Status ChargeDecodedFilter(std::string_view json) {
@@ -34,8 +45,13 @@ Status ChargeDecodedFilter(std::string_view json) {
   return ChargeDecoded(json.size() + item_count * kItemBytes);
 }
 
+Status ChargeDecodedEmbedding(std::string_view text, size_t term_count) {
+  const size_t bytes = term_count * (sizeof(uint32_t) + sizeof(float));
+  return ChargeDecoded(bytes - std::min(bytes, text.size()));
+}
+
 Status ChargeDecodedPath(const PayloadPath& path) {
-  return ChargeDecoded(path.steps.capacity() * sizeof(PayloadPath::Step));
+  return ChargeDecoded(sizeof(path) + path.steps.capacity() * sizeof(PayloadPath::Step));
 }
 
 StatusOr<PayloadPath> DecodePayloadPath(std::string_view text) {

@@ -1,6 +1,7 @@
 #pragma once
 
-#include <optional>
+#include <atomic>
+#include <memory>
 #include <string_view>
 
 #include "base/budget.h"
@@ -8,33 +9,52 @@
 
 namespace vectron::gateway {
 
-// Bounds the memory that a front end allocates while it decodes one request on this thread. The
-// body size alone does not: two bytes of JSON can become an object of a few hundred bytes.
+// Returns the budget for decoding one request: `options` with the request's deadline and
+// cancellation flag. The deadline is ignored if `options` has no clock. `cancelled` may be null,
+// and must stay valid while the request is decoded.
+std::shared_ptr<MemoryCharge> MakeDecodeCharge(Budget::Options options, Deadline deadline,
+                                               const std::atomic<bool>* cancelled);
+
+// Sets where the decoders on this thread charge the memory of the request that they build. The
+// request size alone does not bound it: two bytes can become an object of a few hundred. Bytes that
+// are merely copied, such as vector components and payloads, are not charged.
 //
-// Only decoders charge it, so it may stay open while the handler calls the gateway. The memory is
-// returned to the pool when the scope closes.
+// Only decoders see this scope, so it may stay open while the handler calls the gateway. The front
+// end keeps the charge until it has responded, because the request lives that long.
 class DecodeScope {
  public:
-  // `options` outlives the scope; only its memory limit and pool are used.
-  explicit DecodeScope(const Budget::Options* options);
+  // `memory` comes from MakeDecodeCharge and outlives the scope.
+  explicit DecodeScope(MemoryCharge* memory);
   ~DecodeScope();
   DecodeScope(const DecodeScope&) = delete;
   DecodeScope& operator=(const DecodeScope&) = delete;
 
+  // Returns the budget of this thread's scope, or null if there is none.
+  static Budget* CurrentBudget();
+
  private:
   friend Status ChargeDecoded(size_t bytes);
 
-  const Budget::Options* const options_;
+  MemoryCharge* const memory_;
   DecodeScope* const outer_;
   size_t uncharged_bytes_ = 0;
-  std::optional<MemoryCharge> memory_;  // Created lazily, so small requests never need one.
 };
 
-// Charges this thread's DecodeScope, if it has one. Errors: those of MemoryCharge::Add.
+// Charges this thread's DecodeScope, if it has one, and checks now and then whether the request was
+// abandoned. Errors: those of MemoryCharge::Add and Budget::Check.
 Status ChargeDecoded(size_t bytes);
+
+// Runs a decoder whose loops call ChargeWork, so that it stops if the request is abandoned.
+template <typename Body>
+auto RunDecoder(Body&& body) -> decltype(body()) {
+  return RunWithBudget(DecodeScope::CurrentBudget(), body);
+}
 
 // Charges an estimate of what parsing this filter allocates.
 Status ChargeDecodedFilter(std::string_view json);
+
+// Charges the amount by which a sparse vector of `term_count` terms is larger than its text.
+Status ChargeDecodedEmbedding(std::string_view text, size_t term_count);
 
 Status ChargeDecodedPath(const PayloadPath& path);
 

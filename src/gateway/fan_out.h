@@ -56,8 +56,10 @@ struct OperationBase {
   std::string collection;
   RequestOptions options;  // Always has a deadline.
 
-  // The bytes of the request that are copied for each shard, and additionally for each shard on
-  // another node. Operations for which these can be large define their own versions.
+  // The bytes needed to split the request, those that are copied for each shard, and those copied
+  // additionally for each shard on another node. Operations for which these can be large define
+  // their own versions.
+  size_t BytesToSplit() const { return 0; }
   size_t BytesPerShard() const { return 0; }
   size_t BytesPerRemoteShard() const { return 0; }
 };
@@ -100,7 +102,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     CatalogSnapshot::Resolution resolved = catalog().Resolve(op_.collection, core_.routing());
     Status rejection;
     if (resolved.is_usable) {
-      rejection = op_.Validate(*resolved.collection.info, core_.limits());
+      rejection = Validate(*resolved.collection.info);
       stamp_ = resolved.stamp;
       if (rejection.ok()) return Begin(std::move(resolved.collection));
     } else if (resolved.collection) {
@@ -128,6 +130,11 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   static constexpr std::chrono::seconds kRefreshTimeout{1};
 
   CatalogSnapshot& catalog() { return *op_.options.catalog; }
+
+  Status Validate(const cluster::CollectionInfo& info) {
+    const BudgetScope scope(memory_.budget());
+    return op_.Validate(info, core_.limits());
+  }
 
   Status MetadataChanged() const {
     return MakeError(
@@ -168,6 +175,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   Status ChargeCopies(const std::vector<cluster::ShardInfo>& shards) {
+    VECTRON_RETURN_IF_ERROR(memory_.Add(op_.BytesToSplit()));
     if (shards.size() == 1) return OkStatus();
     const size_t remote_count = std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
       return shard.replicas.size() != 1 || shard.replicas[0].node != core_.options().node;
@@ -373,6 +381,16 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
 
   void OnPartFinished() {
     if (pending_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
+    // The thread that delivered the last response has other calls to serve.
+    constexpr size_t kInlineMergeBytesMax = 1 << 20;
+    if (Op::kIsWrite || parts_.size() == 1 || memory_.bytes() <= kInlineMergeBytesMax) {
+      return OnAllPartsFinished();
+    }
+    core_.Compute(TenantOf(op_.collection), op_.options.budget,
+                  [self = this->shared_from_this()] { self->OnAllPartsFinished(); });
+  }
+
+  void OnAllPartsFinished() {
     memory_.Release();  // The merged report is charged instead.
     std::vector<PartType*> leaves;
     leaves.reserve(parts_.size());

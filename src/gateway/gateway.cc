@@ -392,7 +392,7 @@ void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, Request
         return strict.Read(uint64_t{matrix.sample_count} * matrix.limit, matrix.filter);
       },
       [this, collection](const MatrixQuery& matrix, RequestOptions stage, auto finish) {
-        RunMatrix(this, collection, matrix, std::move(stage), std::move(finish));
+        RunMatrix(this, core_.limits(), collection, matrix, std::move(stage), std::move(finish));
       },
       std::move(done));
 }

@@ -488,7 +488,10 @@ TEST_F(GatewayReadsTest, GetKeepsRequestOrderAndDeduplicates) {
   for (const Record& record : report->records) found.push_back(record.id.number());
   EXPECT_EQ(found, (std::vector<uint64_t>{9, 2, 17}));
   EXPECT_EQ(ReasonOf(Get({}).status()), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Get(Ids(0, 10'001)).status()), Reason::kLimitExceeded);
+  EXPECT_TRUE(Get(Ids(0, 10'001)).ok());
+  RequestOptions options;
+  options.budget = std::make_shared<Budget>(Budget::Options{.memory_bytes_max = 1 << 20});
+  EXPECT_EQ(ReasonOf(Get(Ids(1'000, 10'001), {}, options).status()), Reason::kLimitExceeded);
 }
 
 TEST_F(GatewayReadsTest, SessionTokensReachTheirShards) {

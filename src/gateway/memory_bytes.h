@@ -14,7 +14,8 @@ namespace vectron::gateway {
 using vectron::MemoryBytes;
 
 inline size_t MemoryBytes(const QueryVector& vector) {
-  return vector.values.size() * sizeof(float) + vector.indices.size() * sizeof(uint32_t);
+  return sizeof(vector) + vector.values.size() * sizeof(float) +
+         vector.indices.size() * sizeof(uint32_t);
 }
 
 inline size_t MemoryBytes(const SearchQuery& query) {

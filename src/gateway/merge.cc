@@ -7,6 +7,7 @@
 #include <iterator>
 #include <type_traits>
 
+#include "base/charged_sort.h"
 #include "base/check.h"
 #include "model/payload/order.h"
 
@@ -137,8 +138,7 @@ std::vector<ScoredRecord> MergeTopK(const std::vector<std::vector<ScoredRecord>*
     return a.record.id < b.record.id;
   };
   const size_t kept = std::min<size_t>(k, merged.size());
-  std::partial_sort(merged.begin(), merged.begin() + static_cast<ptrdiff_t>(kept), merged.end(),
-                    better);
+  if (!ChargedSort(&merged, better, kept)) return {};
   merged.resize(kept);
   return merged;
 }
@@ -162,8 +162,7 @@ std::vector<Record> MergeOrdered(const std::vector<ScrollPage*>& pages, bool is_
     return a.id < b.id;
   };
   const size_t kept = std::min<size_t>(limit, merged.size());
-  std::partial_sort(merged.begin(), merged.begin() + static_cast<ptrdiff_t>(kept), merged.end(),
-                    is_before);
+  if (!ChargedSort(&merged, is_before, kept)) return {};
   merged.resize(kept);
   return merged;
 }
@@ -178,8 +177,8 @@ ScrollPage MergePages(const std::vector<ScrollPage*>& pages, uint32_t limit) {
     }
     std::move(page->records.begin(), page->records.end(), std::back_inserter(merged.records));
   }
-  std::sort(merged.records.begin(), merged.records.end(),
-            [](const Record& a, const Record& b) { return a.id < b.id; });
+  const auto is_before = [](const Record& a, const Record& b) { return a.id < b.id; };
+  if (!ChargedSort(&merged.records, is_before)) return {};
   const auto known_end = std::partition_point(
       merged.records.begin(), merged.records.end(),
       [&](const Record& record) { return !merged.next.has_value() || record.id < *merged.next; });

@@ -23,6 +23,15 @@ RequestOptions AtLeastAsNewAs(const SessionToken& first, const RequestOptions& o
   return second;
 }
 
+// Runs `merge`, which stops early if the request's budget is exhausted, and returns that error. A
+// short merge always completes, so that a result that arrived just in time is not discarded.
+template <typename Merge>
+Status MergeWithin(const RequestOptions& options, const Merge& merge) {
+  const BudgetScope scope(options.budget.get());
+  merge();
+  return ChargeWorkOrFail(0);
+}
+
 // The ids to fetch. `id` prevents fetching them from a different collection with the same name.
 struct FetchTarget {
   std::string collection;
@@ -232,9 +241,8 @@ Status SearchOperation::Validate(const cluster::CollectionInfo& info, const Limi
   VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) {
     return strict.Searches(queries_.all());
   }));
-  const BudgetScope scope(options.budget.get());
   for (size_t i = 0; i < queries_.size(); ++i) {
-    Status status = ValidateSearch(config, queries_[i], limits);
+    Status status = ValidateSearch(config, queries_[i]);
     if (!status.ok()) {
       return queries_.size() == 1 ? status : Annotate(status, fmt::format("query {}", i));
     }
@@ -291,7 +299,8 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
   if (succeeded == nullptr) return reply_(failed->outcome.status());
   if (failed != nullptr) core.metrics().RecordPartialSearch();
   report.token = TokenOf(parts);
-  Merge(parts, &report);
+  const Status merged = MergeWithin(options, [&] { Merge(parts, &report); });
+  if (!merged.ok()) return reply_(merged);
   if (fetch_top_hits_) return FetchTopHits(core, succeeded->collection->id, std::move(report));
   // Each shard has checked only its own results against the limit.
   const Status fits =
@@ -393,14 +402,20 @@ GetOperation::GetOperation(std::string collection, std::vector<PointId> ids, Sel
       select_(std::move(select)),
       done_(std::move(done)) {}
 
-Status GetOperation::Validate(const cluster::CollectionInfo& info, const Limits& limits) const {
+Status GetOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
   if (source_collection_.has_value()) {
     if (info.id == *source_collection_) return OkStatus();
     return MakeError(Reason::kUnavailable,
                      fmt::format("collection '{}' was replaced during the read", collection));
   }
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
-  return ValidateIds(ids_, limits);
+  return ValidateIds(ids_);
+}
+
+size_t GetOperation::BytesToSplit() const {
+  // The ids are deduplicated in a hash set, and copied into the parts and into their requests.
+  constexpr size_t kCopies = 5;
+  return source_collection_.has_value() ? 0 : ids_.size() * kCopies * sizeof(PointId);
 }
 
 std::vector<PointId> GetOperation::TakeInput() {
@@ -492,7 +507,11 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   }
   if (IsOrdered(query_))
     return FinishOrdered(core, parts[0]->collection->id, pages, std::move(report));
-  ScrollPage page = pages.size() == 1 ? std::move(*pages[0]) : MergePages(pages, query_.limit);
+  ScrollPage page;
+  const Status merged = MergeWithin(options, [&] {
+    page = pages.size() == 1 ? std::move(*pages[0]) : MergePages(pages, query_.limit);
+  });
+  if (!merged.ok()) return reply_(merged);
   // Each shard has checked only its own page against the limit.
   if (pages.size() > 1) TruncatePage(core.limits().response_bytes_max, &page);
   report.next = std::move(page.next);
@@ -512,7 +531,9 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
 void ScrollOperation::FinishOrdered(Core& core, CollectionId id,
                                     const std::vector<ScrollPage*>& pages, RecordsReport report) {
   const bool is_descending = query_.order_by.has_value() && query_.order_by->is_descending;
-  report.records = MergeOrdered(pages, is_descending, query_.limit);
+  const Status merged = MergeWithin(
+      options, [&] { report.records = MergeOrdered(pages, is_descending, query_.limit); });
+  if (!merged.ok()) return reply_(merged);
   if (query_.sample_seed.has_value()) {
     for (Record& record : report.records) record.order_value.reset();
   }

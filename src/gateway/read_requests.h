@@ -106,8 +106,8 @@ class GetOperation : public OperationBase {
 
   GetOperation(std::string collection, std::vector<PointId> ids, Select select,
                RequestOptions options, Callback<RecordsReport> done);
-  // Marks this as the fetch phase of a search or scroll on collection `found_in`, which exempts it
-  // from the limits on client requests. It fails with UNAVAILABLE if the name now refers to another
+  // Marks this as the fetch phase of a search or scroll on collection `found_in`, whose ids are
+  // already valid and charged. It fails with UNAVAILABLE if the name now refers to another
   // collection.
   void MarkAsFetchPhase(CollectionId found_in) { source_collection_ = found_in; }
 
@@ -118,6 +118,7 @@ class GetOperation : public OperationBase {
       std::vector<PointId> ids, const ShardPointers& shards) const;
   void Send(cluster::WorkerApi& worker, const Part<GetOperation>& part, Deadline deadline,
             Callback<cluster::GetResponse> done) const;
+  size_t BytesToSplit() const;
   size_t BytesPerShard() const { return MemoryBytes(select_); }
   void Finish(Core& core, const std::vector<Part<GetOperation>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }

@@ -8,20 +8,22 @@ namespace vectron {
 // The upper bound for payload_depth_max, needed because nested values are read recursively.
 inline constexpr size_t kPayloadDepthMax = 256;
 
+// Estimates of the memory that a replica needs to apply a write, beyond the bytes of the log entry:
+// for each point that it names, and for each sparse index that no stored vector has yet.
+inline constexpr size_t kWritePointBytes = 512;
+inline constexpr size_t kSparseTermBytes = 192;
+
 // Per-request limits, checked by the gateway and again by the worker. An error identifies the
 // exceeded limit. See collection.h for limits on collection settings and point.h for limits on ids.
 struct Limits {
-  size_t batch_points_max = 10'000;    // Points or ids per request.
-  size_t batch_queries_max = 1'024;    // Queries per request.
+  size_t batch_queries_max = 1'024;    // Queries or write operations per request.
   size_t payload_bytes_max = 1 << 20;  // Per point.
   size_t payload_depth_max = 64;       // Nesting of objects and arrays; at most kPayloadDepthMax.
   // The size of a request on any interface. Also bounds the total size of the payloads that one
   // request leaves on the points it modifies.
   size_t request_bytes_max = 64 << 20;
   size_t response_bytes_max = 64 << 20;  // Payloads and vectors per response.
-  uint32_t k_max = 16'384;               // The limit plus the offset of a search.
-  uint32_t ef_max = 65'536;
-  size_t connections_max = 4'096;  // Per interface.
+  size_t connections_max = 4'096;        // Per interface.
 
   // Budgets (base/budget.h). A shard applies nothing else while it applies a write, so writes
   // get much less work than reads.

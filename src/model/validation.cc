@@ -8,6 +8,7 @@
 #include <limits>
 #include <span>
 
+#include "base/budget.h"
 #include "base/json_object.h"
 #include "model/payload/filter.h"
 
@@ -167,6 +168,8 @@ Status ValidatePayload(std::string_view payload, const Limits& limits) {
 }
 
 Status ValidatePoint(const CollectionConfig& config, const Point& point, const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(
+      ChargeWorkOrFail(work::kLookup + point.payload.size() * work::kParsedByte));
   VECTRON_RETURN_IF_ERROR(ValidateId(point.id));
   VECTRON_RETURN_IF_ERROR(ValidateVectors(config, point));
   return point.payload.empty() ? OkStatus() : ValidatePayload(point.payload, limits);
@@ -178,19 +181,31 @@ std::string PointLabel(size_t position, const PointId& id) {
   return fmt::format("point {} (id {})", position, id.ToString());
 }
 
+Status RequireAny(std::string_view what, size_t count) {
+  return count > 0 ? OkStatus() : InvalidArgument(fmt::format("the request has no {}", what));
+}
+
 Status ValidateCount(std::string_view what, size_t count, size_t count_max) {
-  if (count == 0) return InvalidArgument(fmt::format("the request has no {}", what));
-  if (count <= count_max) return OkStatus();
+  if (count <= count_max) return RequireAny(what, count);
   return LimitExceeded(fmt::format("the number of {}", what), count, count_max);
 }
 
-Status ValidateIdsUpTo(size_t count_max, const std::vector<PointId>& ids) {
-  VECTRON_RETURN_IF_ERROR(ValidateCount("ids", ids.size(), count_max));
-  for (size_t i = 0; i < ids.size(); ++i) {
-    Status status = ValidateId(ids[i]);
-    if (!status.ok()) return Annotate(status, PointLabel(i, ids[i]));
-  }
-  return OkStatus();
+// A committed write cannot be stopped, so what it costs per point must fit the budgets in advance.
+Status ValidateWriteSize(size_t point_count, const Limits& limits) {
+  const uint64_t by_memory = limits.request_memory_bytes_max / kWritePointBytes;
+  const uint64_t by_work = limits.write_work_max / work::kRecord;
+  if (point_count <= std::min(by_memory, by_work)) return OkStatus();
+  return MakeError(
+      Reason::kLimitExceeded,
+      fmt::format("a write to {} points exceeds the {} budget, which covers {} points; "
+                  "use smaller batches",
+                  point_count, by_memory < by_work ? "memory" : "work",
+                  std::min(by_memory, by_work)));
+}
+
+Status ValidateWrittenIds(const std::vector<PointId>& ids, const Limits& limits) {
+  VECTRON_RETURN_IF_ERROR(ValidateWriteSize(ids.size(), limits));
+  return ValidateIds(ids);
 }
 
 Status ValidateCondition(std::string_view condition) {
@@ -200,7 +215,8 @@ Status ValidateCondition(std::string_view condition) {
 
 Status Validate(const CollectionConfig& config, const UpsertPoints& op, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
-  VECTRON_RETURN_IF_ERROR(ValidateCount("points", op.points.size(), limits.batch_points_max));
+  VECTRON_RETURN_IF_ERROR(RequireAny("points", op.points.size()));
+  VECTRON_RETURN_IF_ERROR(ValidateWriteSize(op.points.size(), limits));
   for (size_t i = 0; i < op.points.size(); ++i) {
     Status status = ValidatePoint(config, op.points[i], limits);
     if (!status.ok()) return Annotate(status, PointLabel(i, op.points[i].id));
@@ -209,14 +225,14 @@ Status Validate(const CollectionConfig& config, const UpsertPoints& op, const Li
 }
 
 Status Validate(const CollectionConfig&, const DeletePoints& op, const Limits& limits) {
-  return ValidateIds(op.ids, limits);
+  return ValidateWrittenIds(op.ids, limits);
 }
 
 // The payload is written to every point, so a small request can cause a large write. The points'
 // existing payloads are known only to the shard, which counts them during apply.
 Status ValidateChange(const std::vector<PointId>& ids, std::string_view payload,
                       const Limits& limits) {
-  VECTRON_RETURN_IF_ERROR(ValidateIds(ids, limits));
+  VECTRON_RETURN_IF_ERROR(ValidateWrittenIds(ids, limits));
   VECTRON_RETURN_IF_ERROR(ValidatePayload(payload, limits));
   const uint64_t written_bytes = uint64_t{ids.size()} * payload.size();
   if (ids.size() == 1 || written_bytes <= limits.request_bytes_max) return OkStatus();
@@ -243,18 +259,18 @@ Status Validate(const CollectionConfig&, const OverwritePayload& op, const Limit
 }
 
 Status Validate(const CollectionConfig&, const DeletePayloadKeys& op, const Limits& limits) {
-  VECTRON_RETURN_IF_ERROR(ValidateIds(op.ids, limits));
-  const uint64_t key_count = op.keys.size() + op.paths.size();
-  return ValidateCount("payload keys", key_count, limits.batch_points_max);
+  VECTRON_RETURN_IF_ERROR(ValidateWrittenIds(op.ids, limits));
+  return RequireAny("payload keys", op.keys.size() + op.paths.size());
 }
 
 Status Validate(const CollectionConfig&, const ClearPayload& op, const Limits& limits) {
-  return ValidateIds(op.ids, limits);
+  return ValidateWrittenIds(op.ids, limits);
 }
 
 Status Validate(const CollectionConfig& config, const UpdateVectors& op, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
-  VECTRON_RETURN_IF_ERROR(ValidateCount("points", op.points.size(), limits.batch_points_max));
+  VECTRON_RETURN_IF_ERROR(RequireAny("points", op.points.size()));
+  VECTRON_RETURN_IF_ERROR(ValidateWriteSize(op.points.size(), limits));
   for (size_t i = 0; i < op.points.size(); ++i) {
     const Point& point = op.points[i];
     Status status = ValidatePoint(config, point, limits);
@@ -268,7 +284,7 @@ Status Validate(const CollectionConfig& config, const UpdateVectors& op, const L
 }
 
 Status Validate(const CollectionConfig& config, const DeleteVectors& op, const Limits& limits) {
-  VECTRON_RETURN_IF_ERROR(ValidateIds(op.ids, limits));
+  VECTRON_RETURN_IF_ERROR(ValidateWrittenIds(op.ids, limits));
   VECTRON_RETURN_IF_ERROR(ValidateCount("vector names", op.names.size(), kVectorNamesMax));
   for (const std::string& name : op.names) {
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(config, name).status());
@@ -285,19 +301,18 @@ Status Validate(const CollectionConfig&, const ChangeIdSet& op, const Limits&) {
   }
   if (!has_ids && !op.ids.empty())
     return InvalidArgument("this id set operation does not accept ids");
-  return op.ids.empty() ? OkStatus() : ValidateIdsUpTo(kIdSetChangeIdsMax, op.ids);
+  if (op.ids.empty()) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(ValidateCount("ids", op.ids.size(), kIdSetChangeIdsMax));
+  return ValidateIds(op.ids);
 }
 
-Status ValidateExamples(const VectorConfig& config, const ExampleScoring& examples,
-                        const Limits& limits) {
+Status ValidateExamples(const VectorConfig& config, const ExampleScoring& examples) {
   const size_t count = examples.positives.size() + examples.negatives.size();
   const bool is_paired = examples.kind == ExampleScoring::Kind::kDiscover ||
                          examples.kind == ExampleScoring::Kind::kContext;
   // Discovery needs no pairs. Without them it is a nearest neighbor search for the target.
   if (examples.kind != ExampleScoring::Kind::kDiscover) {
-    VECTRON_RETURN_IF_ERROR(ValidateCount("examples", count, limits.batch_queries_max));
-  } else if (count > limits.batch_queries_max) {
-    return LimitExceeded("the number of examples", count, limits.batch_queries_max);
+    VECTRON_RETURN_IF_ERROR(RequireAny("examples", count));
   }
   if (is_paired && examples.positives.size() != examples.negatives.size()) {
     return InvalidArgument("every pair needs a positive and a negative example");
@@ -312,6 +327,7 @@ Status ValidateExamples(const VectorConfig& config, const ExampleScoring& exampl
   }
   for (const auto* list : {&examples.positives, &examples.negatives}) {
     for (const QueryVector& example : *list) {
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::Comparison(example.values.size())));
       const Status status = ValidateValues(config, example.values, example.indices);
       if (!status.ok()) return Annotate(status, "an example");
     }
@@ -330,18 +346,15 @@ Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Li
   return std::visit([&](const auto& typed) { return Validate(config, typed, limits); }, op);
 }
 
-Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
-                      const Limits& limits) {
+Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query) {
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, query.vector_name));
   Status status =
       HasTarget(query) ? ValidateValues(*vector, query.vector, query.indices) : OkStatus();
   if (status.ok() && query.examples.has_value()) {
-    status = ValidateExamples(*vector, *query.examples, limits);
+    status = ValidateExamples(*vector, *query.examples);
   }
   if (!status.ok()) return Annotate(status, VectorLabel(query.vector_name));
   if (query.k == 0) return InvalidArgument("k is 0, it must be at least 1");
-  if (query.k > limits.k_max) return LimitExceeded("k", query.k, limits.k_max);
-  if (query.ef > limits.ef_max) return LimitExceeded("ef", query.ef, limits.ef_max);
   if (query.score_threshold.has_value() && !std::isfinite(*query.score_threshold)) {
     return InvalidArgument("score_threshold is not a finite number");
   }
@@ -395,11 +408,15 @@ Status ValidateAggregation(const CollectionConfig& config, const AggregationQuer
   return OkStatus();
 }
 
-Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits) {
-  return ValidateIdsUpTo(limits.batch_points_max, ids);
+Status ValidateIds(const std::vector<PointId>& ids) {
+  VECTRON_RETURN_IF_ERROR(RequireAny("ids", ids.size()));
+  for (size_t i = 0; i < ids.size(); ++i) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
+    Status status = ValidateId(ids[i]);
+    if (!status.ok()) return Annotate(status, PointLabel(i, ids[i]));
+  }
+  return OkStatus();
 }
-
-Status ValidateFetch(const std::vector<PointId>& ids) { return ValidateIdsUpTo(SIZE_MAX, ids); }
 
 Status PointNotFound(const PointId& id) {
   return MakeError(Reason::kPointNotFound, fmt::format("there is no point {}", id.ToString()),

@@ -8,17 +8,14 @@ namespace vectron {
 
 // Request validation. The gateway runs it before sending a request, and the worker runs it again
 // before proposing or searching. Errors are INVALID_ARGUMENT or LIMIT_EXCEEDED, and identify the
-// point ("point 17 (id 42): ...") and the field or limit.
+// point ("point 17 (id 42): ...") and the field or limit. It charges this thread's budget.
 
 Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits);
-Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query,
-                      const Limits& limits);
+Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query);
 Status ValidateSelect(const CollectionConfig& config, const Select& select);
 Status ValidateScroll(const ScrollQuery& query);
 Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query);
-Status ValidateIds(const std::vector<PointId>& ids, const Limits& limits);
-// Validates the ids of records that a gateway fetches from a worker. Their number is not limited.
-Status ValidateFetch(const std::vector<PointId>& ids);
+Status ValidateIds(const std::vector<PointId>& ids);
 
 // Returns a POINT_NOT_FOUND error. The id is attached as a detail, so that front ends can format
 // their own message.

@@ -111,21 +111,23 @@ TEST(ValidationTest, ChecksVectorNames) {
 
 TEST(ValidationTest, ChecksBatchesAndIds) {
   Limits limits;
-  limits.batch_points_max = 2;
+  limits.request_memory_bytes_max = 2 * kWritePointBytes;
   const CollectionConfig config = OneVector(Metric::kL2, 1);
   EXPECT_EQ(ValidateWrite(config, UpsertPoints{}, limits).message(), "the request has no points");
   UpsertPoints three{{MakePoint(1, {1}), MakePoint(2, {1}), MakePoint(3, {1})}};
   const Status status = ValidateWrite(config, three, limits);
   EXPECT_EQ(ReasonOf(status), Reason::kLimitExceeded);
-  EXPECT_EQ(status.message(), "the number of points is 3, the limit is 2");
+  EXPECT_THAT(MessageOf(status), HasSubstr("3 points exceeds the memory budget, which covers 2"));
+  const DeletePoints many{std::vector<PointId>(20'000)};
+  EXPECT_TRUE(ValidateWrite(config, many, Limits{}).ok());
+  EXPECT_THAT(MessageOf(ValidateWrite(config, many, {.write_work_max = 1'000'000})),
+              HasSubstr("exceeds the work budget"));
   EXPECT_EQ(ValidateWrite(config, DeletePoints{}, limits).message(), "the request has no ids");
-  EXPECT_EQ(ValidateIds({PointId(uint64_t{1}), PointId(std::string())}, limits).message(),
+  EXPECT_EQ(ValidateIds({PointId(uint64_t{1}), PointId(std::string())}).message(),
             "point 1: a point id must not be empty");
-  EXPECT_EQ(ReasonOf(ValidateIds({PointId(std::string(513, 'x'))}, limits)),
-            Reason::kLimitExceeded);
-  EXPECT_EQ(ReasonOf(ValidateIds({PointId(std::string("\xff"))}, limits)),
-            Reason::kInvalidArgument);
-  EXPECT_TRUE(ValidateIds({PointId(std::string(512, 'x'))}, limits).ok());
+  EXPECT_EQ(ReasonOf(ValidateIds({PointId(std::string(513, 'x'))})), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(ValidateIds({PointId(std::string("\xff"))})), Reason::kInvalidArgument);
+  EXPECT_TRUE(ValidateIds({PointId(std::string(512, 'x'))}).ok());
 }
 
 TEST(ValidationTest, ChecksPayloads) {
@@ -211,7 +213,7 @@ TEST(ValidationTest, LimitsTotalBytesOfPayloadUpdate) {
   EXPECT_TRUE(ValidateWrite(config, SetPayload{{ids[0]}, payload}, limits).ok());
   // A request that is within the default limits on ids and payload size.
   const std::string large = R"({"a":")" + std::string(1'000'000, 'x') + R"("})";
-  const std::vector<PointId> many(Limits{}.batch_points_max);
+  const std::vector<PointId> many(10'000);
   EXPECT_EQ(ReasonOf(ValidateWrite(config, OverwritePayload{many, large}, Limits{})),
             Reason::kLimitExceeded);
   const std::vector<std::string> keys(1'001, "a");
@@ -223,7 +225,7 @@ TEST(ValidationTest, LimitsTotalBytesOfPayloadUpdate) {
 TEST(ValidationTest, ChecksSearches) {
   const CollectionConfig config = OneVector(Metric::kCosine, 2);
   const auto search = [&](const SearchQuery& query) {
-    return MessageOf(ValidateSearch(config, query, Limits{}));
+    return MessageOf(ValidateSearch(config, query));
   };
   EXPECT_EQ(search({.vector = {1, 0}}), "");
   EXPECT_EQ(search({.vector = {1}}), "vector: dimension 1, expected 2");
@@ -232,8 +234,6 @@ TEST(ValidationTest, ChecksSearches) {
   EXPECT_EQ(search({.vector_name = "x", .vector = {1, 0}}),
             "collection 'c' has no vector 'x', it has ''");
   EXPECT_EQ(search({.vector = {1, 0}, .k = 0}), "k is 0, it must be at least 1");
-  EXPECT_EQ(search({.vector = {1, 0}, .k = 16'385}), "k is 16385, the limit is 16384");
-  EXPECT_EQ(search({.vector = {1, 0}, .ef = 65'537}), "ef is 65537, the limit is 65536");
   EXPECT_THAT(search({.vector = {1, 0}, .score_threshold = kNaN}), HasSubstr("score_threshold"));
   EXPECT_EQ(search({.vector = {1, 0}, .after = SearchQuery::Hit{.score = kNaN}}),
             "after: the score is not finite");
@@ -241,7 +241,8 @@ TEST(ValidationTest, ChecksSearches) {
               HasSubstr("after: "));
   EXPECT_EQ(search({.vector = {1, 0}, .after = SearchQuery::Hit{}, .offset = 1}),
             "offset and after cannot be combined");
-  EXPECT_EQ(search({.vector = {1, 0}, .k = 16'384, .ef = 65'536, .score_threshold = 0.5f}), "");
+  EXPECT_EQ(search({.vector = {1, 0}, .k = UINT32_MAX, .ef = UINT32_MAX, .score_threshold = 0.5f}),
+            "");
 }
 
 TEST(ValidationTest, ChecksSelectedVectorNames) {

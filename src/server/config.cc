@@ -391,9 +391,8 @@ std::vector<Setting> ProcessSettings() {
 
 std::vector<Setting> LimitSettings() {
   return {
-      LimitCount("batch-points-max", "maximum number of points or ids in one request",
-                 &Limits::batch_points_max, 1'000'000),
-      LimitCount("batch-queries-max", "maximum number of queries in one request",
+      LimitCount("batch-queries-max",
+                 "maximum number of queries or write operations in one request",
                  &Limits::batch_queries_max, 65'536),
       LimitBytes("payload-bytes-max", "maximum payload size of one point",
                  &Limits::payload_bytes_max, 1, 64 << 20),
@@ -404,8 +403,6 @@ std::vector<Setting> LimitSettings() {
       LimitBytes("response-bytes-max",
                  "maximum total size of the payloads and vectors in one response",
                  &Limits::response_bytes_max, 1 << 10, 1 << 30),
-      LimitCount("k-max", "maximum value of limit + offset in a search", &Limits::k_max, 1'000'000),
-      LimitCount("ef-max", "maximum ef (HNSW beam width) of a search", &Limits::ef_max, 1'000'000),
       LimitCount("read-work-max", "maximum number of work units that one read may consume",
                  &Limits::read_work_max, INT64_MAX),
       LimitCount("write-work-max",

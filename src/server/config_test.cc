@@ -32,14 +32,14 @@ class ConfigFileTest : public ::testing::Test {
 };
 
 TEST(ConfigTest, PrecedenceIsFlagThenEnvironmentThenFileThenDefault) {
-  const SettingValues flags = {{"k-max", {"11"}}};
-  const SettingValues environment = {{"k-max", {"12"}}, {"ef-max", {"22"}}};
+  const SettingValues flags = {{"batch-queries-max", {"11"}}};
+  const SettingValues environment = {{"batch-queries-max", {"12"}}, {"payload-depth-max", {"22"}}};
   const SettingValues file = {
-      {"k-max", {"13"}}, {"ef-max", {"23"}}, {"data-dir", {"/srv/vectron"}}};
+      {"batch-queries-max", {"13"}}, {"payload-depth-max", {"23"}}, {"data-dir", {"/srv/vectron"}}};
   const auto config = ResolveConfig(flags, environment, file, "f.yaml");
   ASSERT_TRUE(config.ok()) << config.status();
-  EXPECT_EQ(config->limits.k_max, 11u);
-  EXPECT_EQ(config->limits.ef_max, 22u);
+  EXPECT_EQ(config->limits.batch_queries_max, 11u);
+  EXPECT_EQ(config->limits.payload_depth_max, 22u);
   EXPECT_EQ(config->data_dir, "/srv/vectron");
   EXPECT_EQ(config->http_listen, (ListenAddress{"127.0.0.1", 6333}));
   EXPECT_EQ(config->grpc_listen, (ListenAddress{"127.0.0.1", 6334}));
@@ -73,10 +73,13 @@ TEST(ConfigTest, InvalidValueErrorNamesSettingAndSource) {
   const auto error = [](const std::string& name, const std::string& value) {
     return MessageOf(ResolveConfig({{name, {value}}}, {}, {}, "").status());
   };
-  EXPECT_EQ(error("k-max", "many"), "--k-max: 'many' is not a non-negative integer");
-  EXPECT_EQ(error("k-max", "0"), "--k-max: 0 is out of range; must be between 1 and 1000000");
-  EXPECT_EQ(error("k-max", "99999999999999999999999"),
-            "--k-max: 99999999999999999999999 is out of range; must be between 1 and 1000000");
+  EXPECT_EQ(error("batch-queries-max", "many"),
+            "--batch-queries-max: 'many' is not a non-negative integer");
+  EXPECT_EQ(error("batch-queries-max", "0"),
+            "--batch-queries-max: 0 is out of range; must be between 1 and 65536");
+  EXPECT_EQ(
+      error("batch-queries-max", "99999999999999999999999"),
+      "--batch-queries-max: 99999999999999999999999 is out of range; must be between 1 and 65536");
   EXPECT_EQ(error("http-listen", "6333"), "--http-listen: '6333' is not HOST:PORT");
   EXPECT_EQ(error("http-listen", ":6333"),
             "--http-listen: ':6333' has no host; use 0.0.0.0 for all interfaces");
@@ -94,10 +97,10 @@ TEST(ConfigTest, InvalidValueErrorNamesSettingAndSource) {
       error("request-bytes-max", "65MiB"),
       "--request-bytes-max: 68157440 bytes is out of range; must be between 1024 and 67108864");
   EXPECT_EQ(error("data-dir", ""), "--data-dir: must not be empty");
-  EXPECT_EQ(MessageOf(ResolveConfig({}, {{"k-max", {"x"}}}, {}, "").status()),
-            "VECTRON_K_MAX: 'x' is not a non-negative integer");
-  EXPECT_EQ(MessageOf(ResolveConfig({}, {}, {{"k-max", {"x"}}}, "f.yaml").status()),
-            "f.yaml: k-max: 'x' is not a non-negative integer");
+  EXPECT_EQ(MessageOf(ResolveConfig({}, {{"batch-queries-max", {"x"}}}, {}, "").status()),
+            "VECTRON_BATCH_QUERIES_MAX: 'x' is not a non-negative integer");
+  EXPECT_EQ(MessageOf(ResolveConfig({}, {}, {{"batch-queries-max", {"x"}}}, "f.yaml").status()),
+            "f.yaml: batch-queries-max: 'x' is not a non-negative integer");
 }
 
 TEST(ConfigTest, ValidatesClusterSettingsTogether) {
@@ -174,7 +177,7 @@ TEST(ConfigTest, ReadsEnvironmentAndReportsUnknownVariables) {
 
 TEST_F(ConfigFileTest, ReadsScalarsAndLists) {
   const auto values = ReadConfigFile(
-      Write("data-dir: /srv/vectron  # comment\nlabel: [zone=a, rack=7]\nk-max: 20\n"));
+      Write("data-dir: /srv/vectron  # comment\nlabel: [zone=a, rack=7]\nbatch-queries-max: 20\n"));
   ASSERT_TRUE(values.ok()) << values.status();
   EXPECT_EQ(values->at("label").size(), 2u);
   const auto config = ResolveConfig({}, {}, *values, path_);
@@ -184,12 +187,13 @@ TEST_F(ConfigFileTest, ReadsScalarsAndLists) {
 }
 
 TEST_F(ConfigFileTest, ErrorsNameLineAndKey) {
-  EXPECT_EQ(ErrorOf("k-max: 3\ndata_dir: x\n"), "2: unknown setting 'data_dir'");
-  EXPECT_EQ(ErrorOf("k-max: 3\nk-max: 4\n"), "2: k-max is set more than once");
-  EXPECT_EQ(ErrorOf("k-max: [1, 2]\n"), "1: k-max: must be a single value");
+  EXPECT_EQ(ErrorOf("batch-queries-max: 3\ndata_dir: x\n"), "2: unknown setting 'data_dir'");
+  EXPECT_EQ(ErrorOf("batch-queries-max: 3\nbatch-queries-max: 4\n"),
+            "2: batch-queries-max is set more than once");
+  EXPECT_EQ(ErrorOf("batch-queries-max: [1, 2]\n"), "1: batch-queries-max: must be a single value");
   EXPECT_EQ(ErrorOf("label: {a: b}\n"), "1: label: must be a value or a list of values");
   EXPECT_EQ(ErrorOf("- a\n"), " must be a mapping of settings");
-  EXPECT_NE(ErrorOf("k-max: [1,\n"), "accepted");
+  EXPECT_NE(ErrorOf("batch-queries-max: [1,\n"), "accepted");
   EXPECT_EQ(MessageOf(ReadConfigFile(temp_.Join("none.yaml")).status()),
             temp_.Join("none.yaml") + ": cannot read the configuration file");
 }

@@ -54,6 +54,9 @@ ServeConfig FitToMemory(ServeConfig config, const MemoryLimit& memory) {
   memory.Cap(&config.limits.request_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.response_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.total_request_memory_bytes_max, kRequestMemoryDivisor);
+  // Budgets apply this rule themselves, but the size of a write is checked without one.
+  config.limits.request_memory_bytes_max = std::min(
+      config.limits.request_memory_bytes_max, config.limits.total_request_memory_bytes_max / 2);
   VECTRON_LOG_INFO("memory limit {} MiB: data is accepted up to {} MiB, requests up to {} bytes",
                    memory.limit_bytes() >> 20, memory.full_bytes() >> 20,
                    config.limits.request_bytes_max);
@@ -433,7 +436,8 @@ Status Node::ListenAll() {
         OpenFilesMax(), files_.connections_max, files_.shard_count_max);
   }
   const Budget::Options decode_budget{.memory_bytes_max = config_.limits.request_memory_bytes_max,
-                                      .pool = request_memory_};
+                                      .pool = request_memory_,
+                                      .clock = &SystemClock()};
   grpc_service_ = api::MakeGrpcService({.gateway = frontend_.get(),
                                         .clock = &SystemClock(),
                                         .limits = config_.limits,

@@ -20,6 +20,7 @@ vectron_library(vectron_shard
     point_index.cc
     read_epochs.cc
     record.cc
+    restart_reservation.cc
     schema.cc
     sets/id_set_store.cc
     sets/id_set_versions.cc
@@ -48,6 +49,7 @@ vectron_test(shard_test
     read_epochs_test.cc
     sets/id_set_test.cc
     shard_concurrency_test.cc
+    shard_memory_test.cc
     shard_recovery_test.cc
     shard_replica_test.cc
     shard_sparse_test.cc

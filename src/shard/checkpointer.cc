@@ -56,14 +56,22 @@ void Checkpointer::StartFlush() {
   background_.Start([this] { RunFlushes(); }, pool_);
 }
 
+void Checkpointer::StartCheckpoint() {
+  background_.Start([this] { RunCheckpoint(CheckpointRule::kAlways); }, pool_);
+}
+
 void Checkpointer::RunFlushes() {
   while (background_.TakeFlushWanted()) {
-    const Status status = Checkpoint(CheckpointRule::kIfDue);
-    if (status.ok()) continue;
-    VECTRON_LOG_WARN("shard {}: flush or checkpoint failed: {}", shard_id_.value(),
-                     status.ToString());
-    return;
+    if (!RunCheckpoint(CheckpointRule::kIfDue)) return;
   }
+}
+
+bool Checkpointer::RunCheckpoint(CheckpointRule rule) {
+  const Status status = Checkpoint(rule);
+  if (status.ok()) return true;
+  VECTRON_LOG_WARN("shard {}: flush or checkpoint failed: {}", shard_id_.value(),
+                   status.ToString());
+  return false;
 }
 
 Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short) {
@@ -81,7 +89,10 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short)
     observed = state->index->Observe();
     unchanged = rule != CheckpointRule::kAlways && policy.IsUnchanged(observed);
     const bool wanted = rule != CheckpointRule::kIfDue || policy.IsDue(observed, clock_.Now());
-    if (!unchanged && wanted) cut = state->index->MakeCut();
+    if (!unchanged && wanted) {
+      state->restart_reservation.BeginCheckpoint(state->index->MemoryBytes());
+      cut = state->index->MakeCut();
+    }
   }
   // Flush the store first, because an index checkpoint that is ahead of the store is unusable.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
@@ -91,6 +102,7 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short)
     VECTRON_RETURN_IF_ERROR(
         state->checkpoints.Write(*state->index, *cut, applied, bytes_per_second_max_));
     policy.SetCheckpoint(observed, clock_.Now());
+    state->restart_reservation.EndCheckpoint();
   } else if (unchanged && applied > last) {
     VECTRON_RETURN_IF_ERROR(state->checkpoints.Advance(last, applied));
     policy.AdvanceCheckpoint(clock_.Now());

@@ -49,9 +49,13 @@ class Checkpointer {
   // Requests Checkpoint(kIfDue) in the background. If another kind of background task is running,
   // the request stays pending until the next call.
   void StartFlush();
+  // Runs Checkpoint(kAlways) in the background, unless another background task is running.
+  void StartCheckpoint();
 
  private:
   void RunFlushes();
+  // Logs a failure and returns false.
+  bool RunCheckpoint(CheckpointRule rule);
 
   const ShardId shard_id_;
   const uint64_t bytes_per_second_max_;

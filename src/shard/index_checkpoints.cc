@@ -42,7 +42,7 @@ StatusOr<vectron::internal::IndexManifest> ReadManifest(const std::string& dir) 
 
 StatusOr<std::unique_ptr<PointIndex>> LoadFrom(const std::string& dir, LogIndex applied,
                                                const Schema& schema, ReadEpochs* epochs,
-                                               const std::string& vectors_dir) {
+                                               const IndexResources& resources) {
   VECTRON_ASSIGN_OR_RETURN(const auto manifest, ReadManifest(dir));
   if (manifest.applied() != applied.value()) {
     return Corruption(
@@ -58,7 +58,7 @@ StatusOr<std::unique_ptr<PointIndex>> LoadFrom(const std::string& dir, LogIndex 
     }
     files.push_back(file.name());
   }
-  return PointIndex::Load(schema, epochs, vectors_dir, dir, files);
+  return PointIndex::Load(schema, epochs, resources, dir, files);
 }
 
 bool NeverCopy(const std::string&) { return false; }
@@ -86,7 +86,7 @@ StatusOr<std::vector<LogIndex>> IndexCheckpoints::List() {
 }
 
 StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
-    const Schema& schema, ReadEpochs* epochs, const std::string& vectors_dir,
+    const Schema& schema, ReadEpochs* epochs, const IndexResources& resources,
     LogIndex applied_max) {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<LogIndex> found, List());
   for (const LogIndex applied : found) {
@@ -95,7 +95,7 @@ StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
       VECTRON_LOG_WARN("ignoring checkpoint {}: it is newer than the store", dir);
       continue;
     }
-    auto index = LoadFrom(dir, applied, schema, epochs, vectors_dir);
+    auto index = LoadFrom(dir, applied, schema, epochs, resources);
     if (index.ok()) return std::optional<Loaded>({*std::move(index), applied});
     // An older checkpoint or a rebuild from the store would need as much space.
     if (ReasonOf(index.status()) == Reason::kDiskFull) return index.status();

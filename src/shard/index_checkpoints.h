@@ -25,9 +25,9 @@ class IndexCheckpoints {
   };
   // Loads the newest intact checkpoint that is not newer than `applied_max`. Logs and skips corrupt
   // checkpoints, and removes incomplete ones left by a crash. Fails if the directory cannot be read
-  // or `vectors_dir` (see PointIndex::Create) is out of space.
+  // or the directory for on-disk vectors is out of space.
   StatusOr<std::optional<Loaded>> Load(const Schema& schema, ReadEpochs* epochs,
-                                       const std::string& vectors_dir, LogIndex applied_max);
+                                       const IndexResources& resources, LogIndex applied_max);
 
   // Writes `cut`, which reflects the log up to `applied`, and removes all other checkpoints.
   Status Write(const PointIndex& index, const PointIndex::Cut& cut, LogIndex applied,

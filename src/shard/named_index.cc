@@ -19,9 +19,10 @@ bool SameBits(std::span<const float> a, std::span<const float> b) {
   return a.size() == b.size() && std::memcmp(a.data(), b.data(), a.size_bytes()) == 0;
 }
 
-index::IndexOptions IndexOptionsOf(const VectorConfig& config, const std::string& vectors_dir) {
+index::IndexOptions IndexOptionsOf(const VectorConfig& config, const IndexResources& resources) {
   index::IndexOptions options;
-  if (config.on_disk) options.vectors_dir = vectors_dir;
+  if (config.on_disk) options.vectors_dir = resources.vectors_dir;
+  options.memory = resources.memory;
   options.dimension = config.dimension;
   options.metric = config.metric;
   options.quantization = config.quantization;
@@ -207,7 +208,7 @@ index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config) {
 }  // namespace
 
 StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Create(const VectorConfig& config,
-                                                         const std::string& vectors_dir) {
+                                                         const IndexResources& resources) {
   if (config.is_sparse()) {
     return std::make_unique<InvertedIndex>(
         std::make_unique<SparseIndex>(index::SparseIndexOptions{}));
@@ -215,12 +216,12 @@ StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Create(const VectorConfig& con
   if (config.is_multi()) {
     return std::make_unique<DocumentIndex>(std::make_unique<MultiIndex>(MultiOptionsOf(config)));
   }
-  VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Create(IndexOptionsOf(config, vectors_dir)));
+  VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Create(IndexOptionsOf(config, resources)));
   return std::make_unique<DenseIndex>(std::move(index));
 }
 
 StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Load(const VectorConfig& config,
-                                                       const std::string& vectors_dir,
+                                                       const IndexResources& resources,
                                                        const std::string& path) {
   if (config.is_sparse()) {
     VECTRON_ASSIGN_OR_RETURN(auto index, SparseIndex::Load({}, path));
@@ -230,8 +231,7 @@ StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Load(const VectorConfig& confi
     VECTRON_ASSIGN_OR_RETURN(auto index, MultiIndex::Load(MultiOptionsOf(config), path));
     return std::make_unique<DocumentIndex>(std::move(index));
   }
-  VECTRON_ASSIGN_OR_RETURN(auto index,
-                           VectorIndex::Load(IndexOptionsOf(config, vectors_dir), path));
+  VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Load(IndexOptionsOf(config, resources), path));
   return std::make_unique<DenseIndex>(std::move(index));
 }
 

@@ -29,6 +29,12 @@ struct VectorView {
   std::span<const uint32_t> indices;  // Sparse vectors only. See NamedVector.
 };
 
+// What the indexes of a shard use from their environment.
+struct IndexResources {
+  std::string vectors_dir;        // On-disk vectors are stored in unnamed files in it.
+  MemoryLimit* memory = nullptr;  // Must outlive the indexes. Null means unlimited.
+};
+
 // Common interface to the dense, sparse or multi-vector index of one named vector. Arguments must
 // match the vector's configuration.
 //
@@ -37,12 +43,11 @@ class NamedIndex {
  public:
   using Snapshot = index::VectorIndex::Snapshot;
 
-  // On-disk vectors are stored in `vectors_dir`.
   static StatusOr<std::unique_ptr<NamedIndex>> Create(const VectorConfig& config,
-                                                      const std::string& vectors_dir);
+                                                      const IndexResources& resources);
   // Loads a file that WriteCheckpoint wrote with the same configuration.
   static StatusOr<std::unique_ptr<NamedIndex>> Load(const VectorConfig& config,
-                                                    const std::string& vectors_dir,
+                                                    const IndexResources& resources,
                                                     const std::string& path);
   virtual ~NamedIndex() = default;
 

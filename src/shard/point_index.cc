@@ -85,12 +85,12 @@ void PointIndex::CutDeleter::operator()(Cut* cut) const { delete cut; }
 PointIndex::~PointIndex() = default;
 
 StatusOr<std::unique_ptr<PointIndex>> PointIndex::Create(const Schema& schema, ReadEpochs* epochs,
-                                                         const std::string& vectors_dir) {
-  return Load(schema, epochs, vectors_dir, "", {});
+                                                         const IndexResources& resources) {
+  return Load(schema, epochs, resources, "", {});
 }
 
 StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, ReadEpochs* epochs,
-                                                       const std::string& vectors_dir,
+                                                       const IndexResources& resources,
                                                        const std::string& dir,
                                                        std::span<const std::string> files) {
   std::unique_ptr<PointIndex> loaded(new PointIndex(schema, epochs));
@@ -109,10 +109,10 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
     const VectorConfig& config = schema.vector(number);
     const std::string file = FileOf(number, config);
     if (!has(file)) {
-      VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Create(config, vectors_dir));
+      VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Create(config, resources));
       continue;
     }
-    VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Load(config, vectors_dir, dir + "/" + file));
+    VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Load(config, resources, dir + "/" + file));
     field.ids.Reserve(field.index->Stats().live_count);
     field.index->ForEachLive([&](Slot slot, uint64_t label) {
       if (KeyPool::IsPooledLabel(label)) {
@@ -370,6 +370,12 @@ CheckpointPolicy::Observed PointIndex::Observe() const {
     observed.unindexed_vector_count += stats.unindexed_vector_count;
   }
   return observed;
+}
+
+uint64_t PointIndex::MemoryBytes() const {
+  uint64_t bytes = 0;
+  for (const Field& field : fields_) bytes += field.index->Stats().memory_bytes;
+  return bytes;
 }
 
 bool PointIndex::DoWork(size_t count_max) {

@@ -52,14 +52,13 @@ class PointIndex {
   };
   using CutPtr = std::unique_ptr<Cut, CutDeleter>;
 
-  // `epochs` tracks readers and is not owned. On-disk vectors are stored in unnamed files in
-  // `vectors_dir`.
+  // `epochs` tracks readers and is not owned.
   static StatusOr<std::unique_ptr<PointIndex>> Create(const Schema& schema, ReadEpochs* epochs,
-                                                      const std::string& vectors_dir);
+                                                      const IndexResources& resources);
   // Loads the `files` that WriteFiles wrote to `dir`. Returns CORRUPTION or another error if they
   // are unusable. Named vectors without a file get an empty index.
   static StatusOr<std::unique_ptr<PointIndex>> Load(const Schema& schema, ReadEpochs* epochs,
-                                                    const std::string& vectors_dir,
+                                                    const IndexResources& resources,
                                                     const std::string& dir,
                                                     std::span<const std::string> files);
   ~PointIndex();
@@ -123,6 +122,8 @@ class PointIndex {
   index::IndexStats Stats(size_t number) const { return fields_[number].index->Stats(); }
   // Returns totals over all named vectors. change_count starts at 0 in Create and Load.
   CheckpointPolicy::Observed Observe() const;
+  // Returns the memory that the indexes of all vectors use.
+  uint64_t MemoryBytes() const;
   // Writes and syncs the checkpoint files in the existing directory `dir`. Returns their names.
   StatusOr<std::vector<std::string>> WriteFiles(const Cut& cut, const std::string& dir,
                                                 uint64_t bytes_per_second_max) const;

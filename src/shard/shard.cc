@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <chrono>
 #include <iterator>
+#include <map>
 #include <optional>
 #include <type_traits>
 #include <utility>
@@ -165,10 +166,11 @@ LogIndex Shard::DurableIndex() const {
                   LogIndex(state.checkpoint_applied.load(std::memory_order_acquire)));
 }
 
-// Overwrites are applied much faster than old vectors are removed from the graph. Nothing else
-// throttles log replay, so it could need twice the memory that the shard used before the restart.
-void Shard::RelieveMemory() {
-  if (environment_.memory == nullptr) return;
+// Deletes and overwrites are applied much faster than old vectors are removed from the graph.
+// Nothing else throttles log replay, so it could need twice the memory that the shard used before
+// the restart.
+bool Shard::RelieveMemory() {
+  if (environment_.memory == nullptr) return true;
   const std::shared_ptr<ShardState> state = states_.Shared();
   const auto has_backlog = [&] {
     for (size_t number = 0; number < state->store->schema().size(); ++number) {
@@ -178,14 +180,21 @@ void Shard::RelieveMemory() {
     return false;
   };
   const Deadline deadline = SystemClock().Now() + kReliefTimeout;
-  while (environment_.memory->Pressure() == MemoryPressure::kCritical && has_backlog() &&
-         SystemClock().Now() < deadline) {
-    if (!DoIndexWork(kRecordsPerRead)) SleepUntil(SystemClock().Now() + kPollPeriod);
+  bool has_worked = false;
+  while (environment_.memory->Pressure() == MemoryPressure::kCritical && has_backlog()) {
+    // New entries are not held up for longer: at this pressure, leaders accept only deletes.
+    if (SystemClock().Now() >= deadline) return state->serveable() || !has_worked;
+    if (DoIndexWork(kRecordsPerRead)) {
+      has_worked = true;
+    } else {
+      SleepUntil(SystemClock().Now() + kPollPeriod);
+    }
   }
+  return true;
 }
 
 StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> entries) {
-  RelieveMemory();
+  if (!RelieveMemory()) return MakeError(Reason::kDeadlineExceeded, "apply yielded to free memory");
   MutexLock lock(states_.apply_mutex());
   std::shared_ptr<ShardState> state = states_.Shared();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
@@ -321,6 +330,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
   Status status = results.status();
   // Reserve space first, because the index update must not fail once the store is written.
   if (status.ok()) status = ReserveDiskSpace(state, stage);
+  if (status.ok()) status = CheckSparseMemory(state, stage);
   if (status.ok()) {
     state.store_visible_max.store(stage.state().applied().value(), std::memory_order_release);
     status = state.store->database().Write(stage.batch());
@@ -396,6 +406,53 @@ Status Shard::ReserveDiskSpace(ShardState& state, const WriteStage& stage) {
     return OkStatus();
   }));
   return count == 0 ? OkStatus() : state.index->ReserveDiskSpace(count);
+}
+
+// A leader checks this for the voters that it can reach, but not for a replica that catches up
+// later. Stopping that replica is better than losing the process.
+Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage) const {
+  const MemoryLimit* const memory = environment_.memory;
+  if (memory == nullptr) return OkStatus();
+  const auto for_each_sparse = [&stage](const auto& visit) {
+    return stage.ForEachChange([&visit](const WriteStage::Change& change) {
+      for (const NamedVector& vector : change.vectors) {
+        if (!vector.indices.empty()) visit(vector);
+      }
+      return OkStatus();
+    });
+  };
+  const auto fits = [memory](uint64_t term_count) {
+    // Memory pressure stops a series of smaller writes in time.
+    constexpr uint64_t kSmallDivisor = 64;
+    const uint64_t bytes = term_count * kSparseTermBytes;
+    return bytes <= memory->limit_bytes() / kSmallDivisor ||
+           memory->UsedBytes() + bytes < memory->limit_bytes();
+  };
+  uint64_t index_count = 0;
+  VECTRON_RETURN_IF_ERROR(
+      for_each_sparse([&](const NamedVector& vector) { index_count += vector.indices.size(); }));
+  if (fits(index_count)) return OkStatus();
+
+  std::map<size_t, std::vector<uint32_t>> terms;  // by vector number
+  VECTRON_RETURN_IF_ERROR(for_each_sparse([&](const NamedVector& vector) {
+    std::vector<uint32_t>& list = terms[*state.store->schema().Find(vector.name)];
+    list.insert(list.end(), vector.indices.begin(), vector.indices.end());
+  }));
+  uint64_t new_count = 0;
+  for (auto& [number, list] : terms) {
+    std::sort(list.begin(), list.end());
+    list.erase(std::unique(list.begin(), list.end()), list.end());
+    VECTRON_ASSIGN_OR_RETURN(const auto known, state.index->CountIndices(number, list, {}));
+    new_count +=
+        static_cast<uint64_t>(std::count(known.counts.begin(), known.counts.end(), uint64_t{0}));
+  }
+  if (fits(new_count)) return OkStatus();
+  return MakeError(Reason::kMemoryFull,
+                   fmt::format("shard {} needs {} MiB of memory for the sparse vectors of a "
+                               "committed write, but {} MiB are in use and --memory-limit-bytes "
+                               "is {} MiB",
+                               options_.shard.value(), new_count * kSparseTermBytes >> 20,
+                               memory->UsedBytes() >> 20, memory->limit_bytes() >> 20));
 }
 
 // Runs after the store is written. If the process crashes in between, Replay repairs the index.
@@ -493,10 +550,11 @@ Status Shard::UnloadIndex() {
   {
     MutexLock lock(states_.apply_mutex());
     const std::shared_ptr<ShardState> old = states_.Shared();
-    auto empty =
-        std::make_shared<ShardState>(old->path, old->store, options_, environment_.clock->Now());
+    auto empty = std::make_shared<ShardState>(old->path, old->store, options_, environment_.memory,
+                                              environment_.clock->Now());
     VECTRON_ASSIGN_OR_RETURN(empty->index,
-                             PointIndex::Create(old->store->schema(), states_.epochs(), old->path));
+                             PointIndex::Create(old->store->schema(), states_.epochs(),
+                                                {old->path, environment_.memory}));
     empty->Publish(old->store_state);
     empty->index_applied = old->index_applied.load();
     // Keeps reads, writes and checkpoints away from the empty index.
@@ -636,7 +694,10 @@ StatusOr<StateHash> Shard::Verify(LogIndex mark,
 
 bool Shard::DoIndexWork(size_t count_max) {
   const auto guard = states_.Enter();
-  return states_.Current().index->DoWork(count_max);
+  const ShardState& state = states_.Current();
+  if (!state.index->DoWork(count_max)) return false;
+  state.restart_reservation.Observe(state.index->MemoryBytes());
+  return true;
 }
 
 void Shard::Tick() {
@@ -655,6 +716,8 @@ void Shard::Tick() {
                       environment_.background);
     return;
   }
+  state->restart_reservation.Observe(state->index->MemoryBytes());
+  if (state->restart_reservation.NeedsCheckpoint()) checkpointer_.StartCheckpoint();
   if (state->checkpoint_policy.IsDue(state->index->Observe(), now)) checkpointer_.StartFlush();
 }
 

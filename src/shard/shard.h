@@ -230,6 +230,8 @@ class Shard : public consensus::StateMachine {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Reserves disk space for the vectors that `stage` adds to the index.
   static Status ReserveDiskSpace(ShardState& state, const WriteStage& stage);
+  // Returns MEMORY_FULL if the sparse vectors in `stage` would take the process over its limit.
+  Status CheckSparseMemory(const ShardState& state, const WriteStage& stage) const;
   Status ApplyToIndex(ShardState& state, const WriteStage& stage)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   using MakeState = std::function<StatusOr<std::shared_ptr<ShardState>>(const std::string& path)>;
@@ -239,8 +241,9 @@ class Shard : public consensus::StateMachine {
   // Frees the index without changing any files. The shard serves nothing until a snapshot is
   // restored.
   Status UnloadIndex();
-  // Under critical memory pressure, frees replaced vectors before more entries are applied.
-  void RelieveMemory();
+  // Under critical memory pressure, frees deleted vectors before more entries are applied. Returns
+  // false if a log replay must wait for more of that.
+  bool RelieveMemory();
 
   uint64_t UnindexedCountMax(const VectorConfig& config) const;
 

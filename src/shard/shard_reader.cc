@@ -10,6 +10,7 @@
 #include <utility>
 #include <variant>
 
+#include "base/charged_sort.h"
 #include "index/search/result_page.h"
 #include "index/search_trace.h"
 #include "model/payload/filter.h"
@@ -23,6 +24,15 @@
 
 namespace vectron::shard {
 namespace {
+
+// Keeps the multiples of k that a search computes within 32 bits. More hits than this need tens of
+// gigabytes of budget.
+constexpr uint32_t kHitCountMax = uint32_t{1} << 28;
+// Memory per hit of a search, in the forms that exist at the same time.
+constexpr size_t kHitBytes =
+    2 * sizeof(index::Hit) + sizeof(PointIndex::Neighbor) + sizeof(ScoredRecord);
+
+uint32_t WantedHits(const SearchQuery& query) { return std::min(query.k, kHitCountMax); }
 
 bool PassesThreshold(Metric metric, float score, float threshold) {
   return !IsBetterScore(metric, threshold, score);
@@ -62,7 +72,8 @@ uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const Vector
   constexpr uint32_t kPageBeamMin = 256;
   const uint32_t ef = BaseEf(query, default_ef, config);
   if (query.after.has_value()) return std::max(ef, kPageBeamMin);
-  return query.offset == 0 ? ef : std::max({ef, kPageBeamMin, std::bit_ceil(2 * query.k)});
+  return query.offset == 0 ? ef
+                           : std::max({ef, kPageBeamMin, std::bit_ceil(2 * WantedHits(query))});
 }
 
 // Returns the number of extra hits to fetch on the given search attempt.
@@ -120,8 +131,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
   const VectorConfig& config = schema.vector(number);
   const Metric metric = OrderOf(query, config);
+  const uint32_t k = WantedHits(query);
   index::SearchOptions options;
-  options.k = query.k;
   options.ef = EffectiveEf(query, limits.ef, config);
   options.exact = query.exact;
 
@@ -143,12 +154,16 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   } else {
     explainer->SetMatching(state.point_count.load(std::memory_order_relaxed));
   }
+  const uint64_t matching_count =
+      options.filter_count.value_or(state.point_count.load(std::memory_order_relaxed));
+  MemoryCharge memory;
+  VECTRON_RETURN_IF_ERROR(memory.Add(std::min<uint64_t>(k, matching_count) * kHitBytes));
   const index::SearchTrace trace;
   for (int attempt = 1;; ++attempt) {
     LogIndex seen = filter_context != nullptr ? filter_context->view->applied : state.applied();
     const uint64_t relocations = filter_context != nullptr ? filter_context->relocations_ended
                                                            : state.relocations_ended.load();
-    options.k = query.k + ExtraHits(attempt);
+    options.k = k + ExtraHits(attempt);
     options.filter_slots = slots.has_value() ? &slots->roaring : nullptr;
     if (filter_context != nullptr && !slots.has_value()) {
       options.filter = [&, number](index::Slot slot) {
@@ -164,8 +179,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     const auto comes_before = [&](const auto& a, const auto& b) {
       return a.score != b.score ? IsBetterScore(metric, a.score, b.score) : a.id < b.id;
     };
-    const bool is_later_page = !query.exact && query.offset > 0 && query.offset < query.k;
-    const index::FirstPage page{query.k - query.offset, BaseEf(query, limits.ef, config)};
+    const bool is_later_page = !query.exact && query.offset > 0 && query.offset < k;
+    const index::FirstPage page{k - query.offset, BaseEf(query, limits.ef, config)};
     VECTRON_ASSIGN_OR_RETURN(auto neighbors, is_later_page ? index::SearchAfterFirstPage(
                                                                  page, options, find, comes_before)
                                                            : find(options));
@@ -202,6 +217,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     const float worst = IsBetterScore(metric, 0, 1) ? HUGE_VALF : -HUGE_VALF;
     const float last_score = results.empty() ? worst : results.back().score;
     for (PointId& id : rewritten) {
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(results.size() * work::kStep));
       const bool is_found = std::any_of(results.begin(), results.end(),
                                         [&](const auto& result) { return result.record.id == id; });
       if (is_found) continue;
@@ -214,8 +230,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
                                                               select, limits, &results));
     explainer->EndPhase("records");
     const bool enough =
-        results.size() >= query.k && !IsBetterScore(metric, last_score, results[query.k - 1].score);
-    if (results.size() > query.k) results.resize(query.k);
+        results.size() >= k && !IsBetterScore(metric, last_score, results[k - 1].score);
+    if (results.size() > k) results.resize(k);
     if (complete || is_exhausted || enough || attempt == kAttemptCountMax) return results;
   }
 }
@@ -278,7 +294,7 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
     }
   }
   if (rescored) {
-    std::sort(filled.begin(), filled.end(), [metric](const ScoredRecord& a, const ScoredRecord& b) {
+    ChargedSort(&filled, [metric](const ScoredRecord& a, const ScoredRecord& b) {
       return IsBetter(metric, a, b);
     });
   }
@@ -296,6 +312,10 @@ StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(
       state.store->ReadVectors(key, header, std::vector<std::string>{query.vector_name},
                                &snapshot));
   if (vectors.empty()) return std::optional<float>();
+  const size_t example_count =
+      query.examples ? query.examples->positives.size() + query.examples->negatives.size() : 0;
+  VECTRON_RETURN_IF_ERROR(
+      ChargeWorkOrFail((1 + example_count) * work::Comparison(vectors.front().values.size())));
   if (!query.examples.has_value()) {
     return state.index->Score(number, {query.vector, query.indices}, vectors.front());
   }
@@ -326,6 +346,7 @@ StatusOr<std::vector<Record>> ShardReader::GetFrom(const ShardState& state,
     const auto some = ids.subspan(first, std::min(kRecordsPerRead, ids.size() - first));
     keys.clear();
     for (const PointId& id : some) keys.push_back(id.Key());
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(some.size() * work::kRecord));  // even if none exists
     VECTRON_ASSIGN_OR_RETURN(const auto records, state.store->ReadRecords(keys, snapshot.get()));
     for (size_t i = 0; i < some.size(); ++i) {
       if (!records[i].has_value()) continue;
@@ -396,6 +417,9 @@ StatusOr<ScrollPage> ShardReader::ScrollFiltered(const ShardState& state, const 
   explainer->EndPhase("filter");
   const size_t limit =
       std::min<size_t>(query.limit, limits.page_memory_bytes_max / sizeof(Record) + 1);
+  MemoryCharge memory;
+  VECTRON_RETURN_IF_ERROR(
+      memory.Add(std::min<uint64_t>(limit, selected.cardinality()) * sizeof(PointId)));
   std::vector<PointId> ids = filter_context.columns->PointsOf(selected, query.from, limit + 1);
   ScrollPage page;
   if (ids.size() > limit) {
@@ -437,6 +461,9 @@ StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const 
                              columns.Select(filter_context->filter, view));
     explainer->SetMatching(selected.cardinality());
     explainer->EndPhase("filter");
+    MemoryCharge memory;
+    VECTRON_RETURN_IF_ERROR(memory.Add(std::min<uint64_t>(query.limit, selected.cardinality()) *
+                                       sizeof(PayloadIndexes::OrderedPoint)));
     VECTRON_ASSIGN_OR_RETURN(std::vector<PayloadIndexes::OrderedPoint> ordered,
                              query.order_by.has_value()
                                  ? columns.InOrder(*query.order_by, selected, view, query.limit)
@@ -540,6 +567,9 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
         return columns.Holds(selected, number, slot);
       };
     }
+    MemoryCharge memory;
+    VECTRON_RETURN_IF_ERROR(
+        memory.Add(spec.indices.size() * sizeof(std::pair<AggregationValue, uint64_t>)));
     VECTRON_ASSIGN_OR_RETURN(const index::SparseIndex::TermCounts counted,
                              state.index->CountIndices(number, spec.indices, options));
     AggregationResult result;

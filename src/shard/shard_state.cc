@@ -35,14 +35,16 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   times.begun = environment.clock->Now();
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
                            Store::Open(store_options, environment.resources));
-  auto state = std::make_shared<ShardState>(path, std::move(store), options, times.begun);
+  auto state = std::make_shared<ShardState>(path, std::move(store), options, environment.memory,
+                                            times.begun);
   VECTRON_RETURN_IF_ERROR(state->VerifyStore(mode));
   VECTRON_ASSIGN_OR_RETURN(const StoreState stored, state->store->ReadState());
   VECTRON_ASSIGN_OR_RETURN(state->sessions, state->store->ReadSessions());
   state->serveable_from = stored.applied();
   state->Publish(stored);
   const TimePoint store_opened = environment.clock->Now();
-  VECTRON_RETURN_IF_ERROR(state->OpenIndex(epochs, store_opened));
+  VECTRON_RETURN_IF_ERROR(state->OpenIndex(epochs, {path, environment.memory}, store_opened));
+  state->restart_reservation.Observe(state->index->MemoryBytes());
   times.store = store_opened - times.begun;
   times.opened = environment.clock->Now();
   times.index = times.opened - store_opened;
@@ -129,14 +131,15 @@ std::optional<StateHash> ShardState::HashAt(LogIndex mark) const {
   return it == marks.end() ? std::nullopt : std::optional(*it);
 }
 
-Status ShardState::OpenIndex(ReadEpochs* epochs, TimePoint now) {
-  VECTRON_ASSIGN_OR_RETURN(auto loaded,
-                           checkpoints.Load(store->schema(), epochs, path, store_state.applied()));
+Status ShardState::OpenIndex(ReadEpochs* epochs, const IndexResources& resources, TimePoint now) {
+  VECTRON_ASSIGN_OR_RETURN(
+      auto loaded, checkpoints.Load(store->schema(), epochs, resources, store_state.applied()));
   // For a checkpoint from early in a bulk load, rebuilding is faster than replaying the rest.
   constexpr uint64_t kRebuildGrowthFactor = 8;
   if (!loaded.has_value() ||
       loaded->index->Observe().vector_count * kRebuildGrowthFactor < store_state.hash.point_count) {
-    return BuildIndex(epochs);
+    loaded.reset();
+    return BuildIndex(epochs, resources);
   }
   index = std::move(loaded->index);
   index_applied.store(loaded->applied.value());
@@ -145,12 +148,12 @@ Status ShardState::OpenIndex(ReadEpochs* epochs, TimePoint now) {
   return OkStatus();
 }
 
-Status ShardState::BuildIndex(ReadEpochs* epochs) {
+Status ShardState::BuildIndex(ReadEpochs* epochs, const IndexResources& resources) {
   if (store_state.hash.point_count > 0) {
     VECTRON_LOG_WARN("{}: no usable index checkpoint; rebuilding the index from {} points", path,
                      store_state.hash.point_count);
   }
-  VECTRON_ASSIGN_OR_RETURN(index, PointIndex::Create(store->schema(), epochs, path));
+  VECTRON_ASSIGN_OR_RETURN(index, PointIndex::Create(store->schema(), epochs, resources));
   for (size_t number = 0; number < store->schema().size(); ++number) {
     storage::IterateOptions options;
     options.read.fill_cache = false;

@@ -22,6 +22,7 @@
 #include "shard/index_checkpoints.h"
 #include "shard/point_index.h"
 #include "shard/read_epochs.h"
+#include "shard/restart_reservation.h"
 #include "shard/sets/id_set_versions.h"
 #include "shard/shard_options.h"
 #include "shard/state_hash.h"
@@ -54,14 +55,15 @@ struct ShardState {
                                                     const ShardEnvironment& environment,
                                                     ReadEpochs* epochs);
   ShardState(std::string state_path, std::shared_ptr<Store> opened, const ShardOptions& options,
-             TimePoint now)
+             MemoryLimit* memory, TimePoint now)
       : shard_id(options.shard),
         path(std::move(state_path)),
         store(std::move(opened)),
         checkpoints(path + "/index"),
         checkpoint_policy({options.checkpoint_interval, options.checkpoint_changed_fraction,
                            options.checkpoint_changed_min, options.checkpoint_wait_max},
-                          now) {}
+                          now),
+        restart_reservation(memory) {}
   // Removes the directory if this state was replaced.
   ~ShardState();
 
@@ -159,12 +161,13 @@ struct ShardState {
   // Written under Checkpointer's mutex. May be read without it.
   std::atomic<uint64_t> checkpoint_applied{0};
   CheckpointPolicy checkpoint_policy;
+  mutable RestartReservation restart_reservation;  // Thread-safe.
 
  private:
   // Verifies all files if the state is a received snapshot or was marked corrupt.
   Status VerifyStore(Mode mode);
-  Status OpenIndex(ReadEpochs* epochs, TimePoint now);
-  Status BuildIndex(ReadEpochs* epochs);
+  Status OpenIndex(ReadEpochs* epochs, const IndexResources& resources, TimePoint now);
+  Status BuildIndex(ReadEpochs* epochs, const IndexResources& resources);
   std::string CorruptionMarkerPath() const { return path + "/DAMAGED"; }
 
   // Mutable because const reads may detect corruption.

@@ -79,7 +79,7 @@ Status ValidateSearches(const CollectionConfig& config, const cluster::SearchReq
                                  request.queries.size(), limits.batch_queries_max));
   }
   for (size_t i = 0; i < request.queries.size(); ++i) {
-    const Status status = ValidateSearch(config, request.queries[i], limits);
+    const Status status = ValidateSearch(config, request.queries[i]);
     if (status.ok()) continue;
     return request.queries.size() == 1 ? status : Annotate(status, fmt::format("query {}", i));
   }
@@ -157,14 +157,17 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   return removes ? DiskSpaceUse::kRemoval : DiskSpaceUse::kGrowth;
 }
 
-// Returns the memory that a write's sparse indices need if each is a new term with its own posting
-// list. That is many times their size in the log entry, which is all that the host accounts for.
-uint64_t SparseTermBytes(const WriteOp& op) {
-  constexpr uint64_t kBytesPerTerm = 192;
+// Returns the memory that a write's points and sparse indices need, if each index is a new term.
+// That can be many times their size in the log entry, which is all that the host accounts for.
+uint64_t ExpansionBytes(const WriteOp& op) {
+  // The headroom covers this many points, which spares most writes a reservation.
+  constexpr size_t kUncountedPoints = 1'024;
+  uint64_t bytes = 0;
   std::map<std::string_view, absl::flat_hash_set<uint32_t>> terms;  // by vector name
   std::visit(
-      [&terms](const auto& body) {
+      [&](const auto& body) {
         if constexpr (requires { body.points; }) {
+          if (body.points.size() > kUncountedPoints) bytes = body.points.size() * kWritePointBytes;
           for (const Point& point : body.points) {
             for (const NamedVector& vector : point.vectors) {
               if (vector.indices.empty()) continue;
@@ -174,8 +177,7 @@ uint64_t SparseTermBytes(const WriteOp& op) {
         }
       },
       op);
-  uint64_t bytes = 0;
-  for (const auto& [name, distinct] : terms) bytes += distinct.size() * kBytesPerTerm;
+  for (const auto& [name, distinct] : terms) bytes += distinct.size() * kSparseTermBytes;
   return bytes;
 }
 
@@ -292,10 +294,10 @@ Status RequestHandler::CheckCaughtUp(const HostedShard& hosted) const {
 }
 
 void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
-  uint64_t reserved_bytes = SparseTermBytes(call->request.op);
+  uint64_t reserved_bytes = ExpansionBytes(call->request.op);
   if (reserved_bytes > 0 && environment_.memory != nullptr && Leads(*call->hosted)) {
     const Status reserved = environment_.memory->Reserve(reserved_bytes);
-    if (!reserved.ok()) return call->responder(Annotate(reserved, "indexing these sparse vectors"));
+    if (!reserved.ok()) return call->responder(Annotate(reserved, "indexing these points"));
   } else {
     reserved_bytes = 0;
   }
@@ -312,10 +314,15 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
                                shard::EncodeCommand(call->request.op, header),
                                DiskSpaceUseOf(call->request.op)};
   call->request.op = WriteOp();  // free its memory
+  // The followers' reports of free memory do not reflect the other writes in flight either.
+  if (reserved_bytes > 0) proposal.expansion_bytes = expansion_bytes_ += reserved_bytes;
   environment_.host->Propose(
       call->hosted->group(), std::move(proposal), call->request.deadline,
       [self = shared_from_this(), call, reserved_bytes](StatusOr<consensus::Applied> applied) {
-        if (reserved_bytes > 0) self->environment_.memory->Unreserve(reserved_bytes);
+        if (reserved_bytes > 0) {
+          self->environment_.memory->Unreserve(reserved_bytes);
+          self->expansion_bytes_ -= reserved_bytes;
+        }
         if (!applied.ok()) {
           return call->responder(
               self->TranslateGroupError(applied.status(), call->hosted->info.id));
@@ -504,7 +511,7 @@ void RequestHandler::Search(cluster::SearchRequest request,
 
 void RequestHandler::Get(cluster::GetRequest request, Callback<cluster::GetResponse> done) {
   const auto validate = [](const HostedShard& hosted, const cluster::GetRequest& r) {
-    VECTRON_RETURN_IF_ERROR(ValidateFetch(r.ids));
+    VECTRON_RETURN_IF_ERROR(ValidateIds(r.ids));
     VECTRON_RETURN_IF_ERROR(ValidateSelect(*hosted.collection, r.select));
     return CheckRange(r.ids, hosted);
   };

@@ -126,6 +126,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   const Environment environment_;
   // Allows only one verification at a time, leaving the other background threads free for flushes.
   std::atomic<bool> is_verifying_{false};
+  std::atomic<uint64_t> expansion_bytes_{0};  // Reserved for the writes in flight.
 };
 
 }  // namespace vectron::worker

@@ -144,7 +144,8 @@ TEST_F(WorkerTest, BadRequestsChangeNothing) {
   broken.payload = "{\"a\":";
   rejected(UpsertPoints{{broken}});
   rejected(UpsertPoints{});
-  rejected(UpsertPoints{std::vector<Point>(Limits().batch_points_max + 1, MakePoint(1))});
+  rejected(
+      DeletePoints{std::vector<PointId>(Limits().request_memory_bytes_max / kWritePointBytes + 1)});
   rejected(DeletePoints{});
   rejected(OverwritePayload{std::vector<PointId>(100),
                             "{\"a\":\"" + std::string(1'000'000, 'x') + "\"}"});
@@ -155,7 +156,7 @@ TEST_F(WorkerTest, BadRequestsChangeNothing) {
     EXPECT_EQ(Search(16, vector).status().code(), absl::StatusCode::kInvalidArgument);
   }
   EXPECT_EQ(Search(16, {1, 2, 3, 4}, 0).status().code(), absl::StatusCode::kInvalidArgument);
-  EXPECT_EQ(Search(16, {1, 2, 3, 4}, 1 << 30).status().code(), absl::StatusCode::kInvalidArgument);
+  EXPECT_EQ(Search(16, {1, 2, 3, 4}, 1 << 30).status().code(), absl::StatusCode::kOk);
   EXPECT_EQ(ReasonOf(Search({RouteTo(16), {}, {}, {}}).status()), Reason::kInvalidArgument);
   cluster::SearchRequest many{
       RouteTo(16), {}, std::vector<SearchQuery>(Limits().batch_queries_max + 1), {}};
@@ -468,9 +469,8 @@ TEST_F(WorkerTest, CancelledSearchesStop) {
             std::string::npos);
 }
 
-// All results of a search or scroll may come from one shard.
-TEST_F(WorkerTest, FetchMayExceedClientBatchLimit) {
-  options_.limits.batch_points_max = 2;
+TEST_F(WorkerTest, AFetchIsChargedForIdsThatDoNotExist) {
+  options_.limits.read_work_max = 1'000'000;
   StartWith({Collection("c", {16})});
   const auto get = [&](uint64_t count) {
     std::vector<PointId> ids;
@@ -481,6 +481,7 @@ TEST_F(WorkerTest, FetchMayExceedClientBatchLimit) {
         .status();
   };
   EXPECT_TRUE(get(4).ok()) << get(4);
+  EXPECT_EQ(ReasonOf(get(2'000)), Reason::kLimitExceeded);
 }
 
 TEST_F(WorkerTest, ResponseSizeIsLimited) {

@@ -5,6 +5,9 @@ import json
 import random
 import time
 
+import grpc
+import pytest
+
 from vectron_tools import expensive_requests as expensive
 
 
@@ -24,7 +27,7 @@ def wait_for_searches(cluster, is_expected):
         time.sleep(0.1)
 
 
-def test_reads_stop_on_timeout_and_disconnect(make_cluster):
+def test_reads_stop_on_timeout_and_disconnect(make_cluster, grpc_api):
     cluster = make_cluster(3, "--search-threads", "1", "--read-work-max", str(10**15))
     # With one replica, the worker is remote for two of the three gateways.
     expensive.load(cluster.nodes[0], shard_number=1, replication_factor=1)
@@ -44,6 +47,25 @@ def test_reads_stop_on_timeout_and_disconnect(make_cluster):
     wait_for_searches(cluster, lambda running: running == 0)
     assert cluster.nodes[0].http("POST", path + "?timeout=1", endless, timeout_s=20)[0] == 504
     wait_for_searches(cluster, lambda running: running == 0)
+
+    v1 = grpc_api.messages
+    large = v1.VectorInput(id={"number": expensive.LARGE_IDS[-1]})
+    request = v1.QueryPointsRequest(
+        collection="expensive",
+        queries=[v1.QueryTree(nearest={"vector": large}, vector_name="multi")] * 10,
+    )
+    for node in cluster.nodes[:2]:  # at least one of them is remote from the worker
+        with grpc.insecure_channel(node.grpc_address) as channel:
+            query_points = grpc_api.stub(channel).QueryPoints
+            call = query_points.future(request, timeout=3600)
+            wait_for_searches(cluster, lambda running: running > 0)
+            assert call.cancel()
+            wait_for_searches(cluster, lambda running: running == 0)
+    with grpc.insecure_channel(cluster.nodes[0].grpc_address) as channel:
+        with pytest.raises(grpc.RpcError) as raised:
+            grpc_api.stub(channel).QueryPoints(request, timeout=0.5)
+        assert raised.value.code() == grpc.StatusCode.DEADLINE_EXCEEDED
+        wait_for_searches(cluster, lambda running: running == 0)
 
 
 def test_every_replica_rejects_a_write_over_budget(make_cluster):

@@ -162,23 +162,41 @@ def test_a_full_node_serves_restarts_and_accepts_writes_after_deletes(make_serve
     assert_stayed_within_limit(node)
 
 
+def upsert_sparse(node, ids):
+    """(status, response) of writing points with 1,000 indices that no other point has."""
+    points = [
+        {
+            "id": i,
+            "vector": {
+                "s": {"indices": list(range(i * 1000, (i + 1) * 1000)), "values": [1] * 1000}
+            },
+        }
+        for i in ids
+    ]
+    return node.http("PUT", "/collections/c/points", {"points": points})
+
+
 def test_sparse_vectors_with_unique_indices_stay_within_the_limit(make_server):
     node = make_server(*LIMIT_ARGS).start()
     call(node, "PUT", "c", {"sparse_vectors": {"s": {}}})
-    statuses = []
-    for first in range(0, 2000, 400):
-        points = [
-            {
-                "id": i,
-                "vector": {
-                    "s": {"indices": list(range(i * 1000, (i + 1) * 1000)), "values": [1] * 1000}
-                },
-            }
-            for i in range(first, first + 400)
-        ]
-        statuses.append(node.http("PUT", "/collections/c/points", {"points": points})[0])
+    statuses = [upsert_sparse(node, range(first, first + 400))[0] for first in range(0, 2000, 400)]
     assert (statuses[0], statuses[-1]) == (200, 507), statuses
     assert_stayed_within_limit(node)
+
+
+def test_a_leader_rejects_a_sparse_write_that_a_follower_cannot_hold(make_cluster):
+    cluster = make_cluster(node_args=[[], [], LIMIT_ARGS])
+    node, _, small = cluster.nodes
+    call(node, "PUT", "c", {"sparse_vectors": {"s": {}}, "shard_number": 1})
+    cluster.wait_healthy()
+    shard = cluster.shards()[0]
+    ids = {cluster.node_of(r["node_id"]): r["node_id"] for r in shard["replicas"]}
+    node.client("admin", "transfer-leader", "--shard", shard["shard_id"], "--to", ids[node])
+    status, response = upsert_sparse(node, range(1000))
+    assert status == 507 and f"node {ids[small]} " in response["status"]["error"], response
+    assert upsert_sparse(node, range(10))[0] == 200
+    cluster.check_replicas()
+    assert_stayed_within_limit(small)
 
 
 def test_a_follower_with_less_memory_than_its_leader_stays_within_it(make_cluster):

@@ -46,7 +46,7 @@ CASES = {
     "unknown field": (put({**POINT, "pay_load": {}}), ["pay_load"]),
     "unknown field of a query": (query(limits=3), ["limits"]),
     "k of 0": (query(limit=0), ["k is 0", "limit"]),
-    "ef out of range": (query(params={"hnsw_ef": 1_000_000}), ["1000000", "65536"]),
+    "ef out of range": (query(params={"hnsw_ef": 2**32}), ["4294967296", "4294967295"]),
 }
 
 

@@ -178,11 +178,9 @@ def test_empty_or_oversized_batch_is_rejected(stub, v1, collection):
     ]:
         code, reason, message = expect_error(call, request)
         assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT") and "has no" in message
-    many = v1.StoreVectorRequest(
-        collection=collection, points=[point(v1, i, [1, 2, 3, 4]) for i in range(10_001)]
-    )
-    code, reason, message = expect_error(stub.StoreVector, many)
-    assert (code, reason) == ("INVALID_ARGUMENT", "LIMIT_EXCEEDED") and "10000" in message
+    many = v1.DeleteVectorsRequest(collection=collection, ids=[v1.PointId(number=1)] * 600_000)
+    code, reason, message = expect_error(stub.DeleteVectors, many)
+    assert (code, reason) == ("INVALID_ARGUMENT", "LIMIT_EXCEEDED") and "budget" in message
     assert_unchanged(stub, v1, collection)
 
 
@@ -213,8 +211,6 @@ QUERIES = {
     "NaN": ({"vector": [1, 2, 3, math.nan]}, "INVALID_ARGUMENT", "component 3 is NaN"),
     "infinity": ({"vector": [math.inf, 2, 3, 4]}, "INVALID_ARGUMENT", "component 0 is infinite"),
     "k of 0": ({"k": 0}, "INVALID_ARGUMENT", "k is 0"),
-    "k too large": ({"k": 16_385}, "LIMIT_EXCEEDED", "k is 16385, the limit is 16384"),
-    "ef out of range": ({"ef": 65_537}, "LIMIT_EXCEEDED", "ef is 65537, the limit is 65536"),
     "an unknown vector": ({"vector_name": "other"}, "INVALID_ARGUMENT", "'other'"),
     "a NaN threshold": ({"score_threshold": math.nan}, "INVALID_ARGUMENT", "threshold"),
 }

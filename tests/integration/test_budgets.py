@@ -5,6 +5,7 @@ import os
 import pathlib
 import random
 
+import grpc
 import pytest
 
 from vectron_tools import expensive_requests as expensive
@@ -14,7 +15,34 @@ def has_sanitizer(server):
     return "san.so" in pathlib.Path(f"/proc/{server.pid}/maps").read_text()
 
 
-def test_generated_requests_stay_within_budget_beside_a_probe(make_server):
+def send_expensive_grpc_requests(server, grpc_api):
+    """Each must fail because of a budget."""
+    v1 = grpc_api.messages
+    name = expensive.COLLECTION.rpartition("/")[2]
+    large = v1.VectorInput(id={"number": expensive.LARGE_IDS[-1]})
+    queries = {
+        "multivector": [v1.QueryTree(nearest={"vector": large}, vector_name="multi")],
+        "examples": [v1.QueryTree(recommend={"positive": [large] * 5_000}, vector_name="multi")],
+        "batch": [v1.QueryTree(limit=2**32 - 1)] * 1_000,
+    }
+    messages = {
+        case: v1.QueryPointsRequest(collection=name, queries=trees).SerializeToString()
+        for case, trees in queries.items()
+    }
+    # Two bytes on the wire for each submessage, and three for each unknown field.
+    empty_query = v1.QueryPointsRequest(queries=[v1.QueryTree()]).SerializeToString()
+    messages["empty submessages"] = empty_query * 4_000_000
+    messages["unknown fields"] = b"\xc2\x3e\x00" * 4_000_000
+    options = [("grpc.max_send_message_length", -1)]
+    with grpc.insecure_channel(server.grpc_address, options=options) as channel:
+        query_points = channel.unary_unary("/vectron.v1.Vectron/QueryPoints")
+        for case, message in messages.items():
+            with pytest.raises(grpc.RpcError) as raised:
+                query_points(message, timeout=60)
+            assert "budget" in raised.value.details(), (case, raised.value)
+
+
+def test_generated_requests_stay_within_budget_beside_a_probe(make_server, grpc_api):
     """VECTRON_EXPENSIVE_SEED chooses other sizes and another sample of the filtered requests."""
     rng = random.Random(os.environ.get("VECTRON_EXPENSIVE_SEED", "1"))
     server = make_server(
@@ -38,6 +66,7 @@ def test_generated_requests_stay_within_budget_beside_a_probe(make_server):
     before = server.memory_bytes("VmHWM")
     with expensive.Probe([server]), concurrent.futures.ThreadPoolExecutor(3) as clients:
         list(clients.map(send, requests))
+        send_expensive_grpc_requests(server, grpc_api)
     if not has_sanitizer(server):
         assert server.memory_bytes("VmHWM") - before < 700 << 20
     # Failed requests returned their memory.
@@ -101,13 +130,51 @@ def test_only_selected_fields_and_existing_points_count(make_server, shard_count
         assert [result["points"][0]["payload"] for result in results] == [{"k": 1}] * 101
 
     # A page that exceeds the memory budget ends early.
-    call("", {"points": [{"id": i, "vector": {}} for i in range(10_000)]}, "PUT")
+    for first in range(0, 10_000, 2_000):
+        call("", {"points": [{"id": first + i, "vector": {}} for i in range(2_000)]}, "PUT")
     pages, offset = [], 0
     while offset is not None:
         page = call("/scroll", {"limit": 100_000, "offset": offset})
         pages.append([point["id"] for point in page["points"]])
         offset = page["next_page_offset"]
     assert len(pages) > 1 and sum(pages, []) == list(range(10_000))
+
+
+def test_large_counts_are_limited_only_by_what_they_cost(make_server):
+    server = make_server("--batch-queries-max", "8").start()
+    config = {
+        "vectors": {"size": 2, "distance": "Euclid"},
+        "shard_number": 2,
+        "hnsw_config": {"m": 4, "ef_construct": 8},
+    }
+    server.http("PUT", "/collections/c", config)
+
+    def call(route, body, method="POST"):
+        code, response = server.http(method, "/collections/c/points" + route, body)
+        assert code == 200, response
+        return response["result"]
+
+    def query(body):
+        return [point["id"] for point in call("/query", body)["points"]]
+
+    ids = list(range(17_000))
+    call("", {"points": [{"id": i, "vector": [i, 0]} for i in ids]}, "PUT")
+    assert [point["id"] for point in call("", {"ids": ids})] == ids
+    exact = {"query": [-1, 0], "params": {"exact": True}}
+    assert query(exact | {"offset": 16_500, "limit": 10**12}) == ids[16_500:]
+    assert query({"query": [-1, 0], "offset": 10**9}) == []
+    mmr = {"nearest": [-1, 0], "mmr": {"diversity": 1, "candidates_limit": 10**9}}
+    assert query({"query": mmr, "limit": 2}) == [0, ids[-1]]
+    assert query(exact | {"query": {"recommend": {"positive": [0] * 2_000}}, "limit": 1}) == [1]
+
+    # The rows take several batches of queries.
+    matrix = {"sample": 10**9, "limit": 10**9, "filter": {"must": [{"has_id": ids[:20]}]}}
+    pairs = call("/search/matrix/pairs", matrix)["pairs"]
+    assert sorted((pair["a"], pair["b"], round(pair["score"])) for pair in pairs) == [
+        (a, b, abs(a - b)) for a in range(20) for b in range(20) if a != b
+    ]
+    call("/delete", {"points": ids})
+    assert call("/count", {}) == {"count": 0}
 
 
 @pytest.mark.parametrize("is_declared", [False, True])
@@ -157,6 +224,8 @@ def test_requests_that_expand_when_decoded_are_rejected(make_server):
         batch({"formula": {"sum": paths[:2]}}),
         batch({"formula": {"sum": [1] * 500}}),
         batch({"recommend": {"positive": [1] * 500}}),
+        ("batch", {"operations": [{"upsert": {"batch": {"vectors": [[]] * 200_000}}}]}),
+        ("query", {"query": {"formula": {"sum": [1] * 500_000}}}),
     ]:
         code, response = server.http("POST", "/collections/c/points/" + route, body)
         assert code == 400 and "memory budget" in response["status"]["error"], (route, response)

@@ -209,7 +209,7 @@ def test_unrelated_directory_is_left_untouched(make_server, tmp_path):
     "args, flag",
     [
         (["--no-such-flag"], "--no-such-flag"),
-        (["--k-max", "many"], "--k-max"),
+        (["--batch-queries-max", "many"], "--batch-queries-max"),
         (["--peers", "127.0.0.1:1"], "--peers"),
         (["--join", "nowhere"], "--join"),
         (["--copy-name", "a/b"], "--copy-name"),
@@ -228,22 +228,19 @@ def test_invalid_flags_are_named_in_the_error(run, tmp_path, args, flag):
 
 def test_settings_come_from_the_config_file_and_the_environment(run, make_server, tmp_path):
     config = tmp_path / "vectron.yaml"
-    config.write_text("k-max: 7\nef-max: many\n")
+    config.write_text("batch-queries-max: 7\nconnections-max: many\n")
     done = run("serve", "--config", config, "--data-dir", tmp_path / "data")
-    assert done.returncode == 2 and f"{config}: ef-max" in done.stderr
-    config.write_text("k-maximum: 7\n")
+    assert done.returncode == 2 and f"{config}: connections-max" in done.stderr
+    config.write_text("batch-queries-maximum: 7\n")
     done = run("serve", "--config", config, "--data-dir", tmp_path / "data")
-    assert done.returncode == 2 and "'k-maximum'" in done.stderr
-    config.write_text("k-max: 7\nef-max: 100\n")
-    server = make_server("--config", str(config), env={"VECTRON_K_MAX": "9"}).start()
+    assert done.returncode == 2 and "'batch-queries-maximum'" in done.stderr
+    config.write_text("batch-queries-max: 7\nconnections-max: 100\n")
+    server = make_server("--config", str(config), env={"VECTRON_BATCH_QUERIES_MAX": "9"}).start()
     create(server, "c", 2)
-    points = [{"id": i, "vector": [i, 1]} for i in range(12)]
-    assert server.http("PUT", "/collections/c/points", {"points": points})[0] == 200
-    code, body = server.http("POST", "/collections/c/points/query", {"query": [1, 2], "limit": 10})
-    assert code == 400 and "9" in json.dumps(body), body
-    assert (
-        server.http("POST", "/collections/c/points/query", {"query": [1, 2], "limit": 9})[0] == 200
-    )
+    path = "/collections/c/points/query/batch"
+    code, body = server.http("POST", path, {"searches": [{"query": [1, 2]}] * 10})
+    assert code == 400 and "more than 9 queries" in json.dumps(body), body
+    assert server.http("POST", path, {"searches": [{"query": [1, 2]}] * 9})[0] == 200
 
 
 def create(server, name, dimension):

@@ -26,11 +26,16 @@ def test_optional_resources_are_accepted_by_the_api_server(tmp_path):
 
 def test_settings_become_flags():
     resources = render(
-        '--set-json=settings={"k-max":1000000,"label":["a=1","b=2"],"ef-max":9}',
-        "--set=combined.settings.ef-max=7",
+        '--set-json=settings={"connections-max":1000000,"label":["a=1","b=2"],"index-threads":9}',
+        "--set=combined.settings.index-threads=7",
     )
     args = resources["StatefulSet"]["spec"]["template"]["spec"]["containers"][0]["args"]
-    assert args[-4:] == ["--ef-max=7", "--k-max=1000000", "--label=a=1", "--label=b=2"]
+    assert args[-4:] == [
+        "--connections-max=1000000",
+        "--index-threads=7",
+        "--label=a=1",
+        "--label=b=2",
+    ]
 
 
 def test_alerts_are_scoped_to_the_release():

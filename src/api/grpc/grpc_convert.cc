@@ -171,11 +171,15 @@ StatusOr<Bm25Embedding> Embed(const v1::Bm25Text& message, Bm25Role role) {
     options.text = ToTextAnalysis(message.analysis());
     VECTRON_RETURN_IF_ERROR(NormalizeTextAnalysis(&options.text));
   }
-  return EmbedBm25(message.text(), options, role);
+  VECTRON_ASSIGN_OR_RETURN(Bm25Embedding embedding, gateway::RunDecoder([&] {
+                             return EmbedBm25(message.text(), options, role);
+                           }));
+  VECTRON_RETURN_IF_ERROR(
+      gateway::ChargeDecodedEmbedding(message.text(), embedding.indices.size()));
+  return embedding;
 }
 
 StatusOr<PointId> ToPointId(const v1::PointId& id) {
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(PointId)));
   switch (id.id_case()) {
     case v1::PointId::kNumber:
       return PointId(id.number());
@@ -198,6 +202,7 @@ StatusOr<std::vector<PointId>> ToPointIds(const RepeatedPtrField<v1::PointId>& i
   std::vector<PointId> values;
   values.reserve(static_cast<size_t>(ids.size()));
   for (int i = 0; i < ids.size(); ++i) {
+    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(PointId)));
     StatusOr<PointId> id = ToPointId(ids[i]);
     if (!id.ok()) return Annotate(id.status(), fmt::format("point {}", i));
     values.push_back(*std::move(id));
@@ -206,10 +211,14 @@ StatusOr<std::vector<PointId>> ToPointIds(const RepeatedPtrField<v1::PointId>& i
 }
 
 StatusOr<std::vector<Point>> ToPoints(const RepeatedPtrField<v1::Point>& points) {
-  std::vector<Point> values(static_cast<size_t>(points.size()));
+  std::vector<Point> values;
+  values.reserve(static_cast<size_t>(points.size()));
   for (int i = 0; i < points.size(); ++i) {
     const v1::Point& message = points[i];
-    Point& point = values[static_cast<size_t>(i)];
+    const size_t vector_count = static_cast<size_t>(message.vectors_size()) + 1;
+    VECTRON_RETURN_IF_ERROR(
+        gateway::ChargeDecoded(sizeof(Point) + vector_count * sizeof(NamedVector)));
+    Point& point = values.emplace_back();
     StatusOr<PointId> id = ToPointId(message.id());
     if (!id.ok()) return Annotate(id.status(), fmt::format("point {}", i));
     point.id = *std::move(id);
@@ -301,6 +310,13 @@ Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* op
       return InvalidArgument(
           fmt::format("unknown consistency {}", static_cast<int>(read.consistency())));
   }
+  // The token is searched for each shard, and copied for each stage of a query.
+  constexpr int kTokenShardsMax = 65'536;
+  if (read.session().shards_size() > kTokenShardsMax) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("the session token has {} shards, the limit is {}",
+                                 read.session().shards_size(), kTokenShardsMax));
+  }
   for (const v1::SessionToken::Shard& shard : read.session().shards()) {
     options->session.seen.emplace_back(ShardId(shard.shard_id()), LogIndex(shard.log_index()));
   }
@@ -308,7 +324,9 @@ Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* op
 }
 
 StatusOr<std::vector<SearchQuery>> ToQueries(const RepeatedPtrField<v1::Query>& queries) {
-  std::vector<SearchQuery> values(static_cast<size_t>(queries.size()));
+  const auto count = static_cast<size_t>(queries.size());
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(count * sizeof(SearchQuery)));
+  std::vector<SearchQuery> values(count);
   for (int i = 0; i < queries.size(); ++i) {
     const v1::Query& message = queries[i];
     SearchQuery& query = values[static_cast<size_t>(i)];

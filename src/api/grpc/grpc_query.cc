@@ -310,6 +310,7 @@ void FillExplanation(const gateway::SearchReport::Explanation& explanation, v1::
 // The recursion is bounded by the protobuf parser's nesting limit.
 StatusOr<gateway::QueryTree> ToQueryTree(const v1::QueryTree& message) {
   gateway::QueryTree tree;
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(tree)));
   for (const v1::QueryTree& prefetch : message.prefetch()) {
     VECTRON_ASSIGN_OR_RETURN(gateway::QueryTree converted, ToQueryTree(prefetch));
     tree.prefetches.push_back(std::move(converted));
@@ -345,19 +346,13 @@ gateway::QueryTree ToQueryTree(SearchQuery search) {
           .explain = search.explain};
 }
 
-StatusOr<gateway::MatrixQuery> ToMatrixQuery(const v1::DistanceMatrixRequest& request,
-                                             const Limits& limits) {
+StatusOr<gateway::MatrixQuery> ToMatrixQuery(const v1::DistanceMatrixRequest& request) {
   gateway::MatrixQuery query{.vector_name = request.vector_name()};
   VECTRON_ASSIGN_OR_RETURN(query.filter, ToFilter(request.filter()));
   if (request.sample_count() != 0) query.sample_count = request.sample_count();
   if (request.limit() != 0) query.limit = request.limit();
-  if (query.sample_count < 2 || query.sample_count > limits.batch_queries_max) {
-    return InvalidArgument(fmt::format("sample_count is {}, it must be 2 to {}", query.sample_count,
-                                       limits.batch_queries_max));
-  }
-  if (query.limit < limits.k_max) return query;
-  return InvalidArgument(
-      fmt::format("limit is {}, it must be at most {}", query.limit, limits.k_max - 1));
+  if (query.sample_count >= 2) return query;
+  return InvalidArgument("sample_count is 1, it must be at least 2");
 }
 
 StatusOr<gateway::GroupQuery> ToGroupQuery(const v1::QueryGroupsRequest& request) {

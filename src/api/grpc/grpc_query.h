@@ -12,8 +12,7 @@ namespace vectron::api {
 
 StatusOr<gateway::QueryTree> ToQueryTree(const ::vectron::v1::QueryTree& query);
 gateway::QueryTree ToQueryTree(SearchQuery search);
-StatusOr<gateway::MatrixQuery> ToMatrixQuery(const ::vectron::v1::DistanceMatrixRequest& request,
-                                             const Limits& limits);
+StatusOr<gateway::MatrixQuery> ToMatrixQuery(const ::vectron::v1::DistanceMatrixRequest& request);
 StatusOr<gateway::GroupQuery> ToGroupQuery(const ::vectron::v1::QueryGroupsRequest& request);
 StatusOr<OrderBy> ToOrderBy(const ::vectron::v1::OrderBy& order);
 

@@ -11,6 +11,7 @@
 #include "api/grpc/grpc_store_stream.h"
 #include "api/grpc/grpc_write.h"
 #include "api/grpc/payload_projection.h"
+#include "api/grpc/request_parser.h"
 #include "api/grpc/search_response.h"
 #include "gateway/catalog_snapshot.h"
 #include "gateway/cluster_change.h"
@@ -95,10 +96,19 @@ class GrpcService final : public net::Service {
  private:
   template <typename Request, typename Response>
   void Add(std::string_view name, void (GrpcService::*method)(Call<Request, Response>*)) {
-    AddUnary<Request, Response>(name, [this, method](Call<Request, Response>* call) {
-      const gateway::DecodeScope scope(&options_.decode_budget);
+    const auto parse = [this](Call<Request, Response>* call, std::string_view bytes,
+                              Request* request) {
+      call->request_memory() = gateway::MakeDecodeCharge(
+          options_.decode_budget, call->DeadlineBy(*options_.clock), &call->cancelled());
+      const gateway::DecodeScope scope(call->request_memory().get());
+      return ParseRequest(bytes, request);
+    };
+    const auto serve = [this, method](Call<Request, Response>* call) {
+      const std::shared_ptr<MemoryCharge> memory = call->request_memory();
+      const gateway::DecodeScope scope(memory.get());
       (this->*method)(call);
-    });
+    };
+    AddUnary<Request, Response>(name, serve, parse);
   }
 
   template <typename Request>
@@ -260,7 +270,7 @@ class GrpcService final : public net::Service {
     gateway::RequestOptions options = ReadOptionsOf(*call);
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
-    const StatusOr<gateway::MatrixQuery> query = ToMatrixQuery(call->request(), options_.limits);
+    const StatusOr<gateway::MatrixQuery> query = ToMatrixQuery(call->request());
     if (!query.ok()) return FinishWithError(call, query.status());
     gateway_.QueryMatrix(call->request().collection(), *query, std::move(options),
                          MakeCallback<gateway::Matrix>(call, [call](gateway::Matrix& matrix) {
@@ -509,7 +519,9 @@ class GrpcService final : public net::Service {
   template <typename Request>
   static std::vector<PointId> WrittenIds(const Request& request) {
     if constexpr (requires { request.points(); }) return IdsOf(request.points());
-    if constexpr (requires { request.ids(); }) return *ToPointIds(request.ids());
+    if constexpr (requires { request.ids(); }) {
+      return ToPointIds(request.ids()).value_or(std::vector<PointId>());
+    }
     return {};
   }
   template <typename CallType>

@@ -356,7 +356,6 @@ TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
   request.mutable_points(1)->set_vector(0, std::numeric_limits<float>::infinity());
   EXPECT_EQ(StoreStatus(request).message(), "point 1 (id 1): vector: component 0 is infinite");
   EXPECT_EQ(StoreStatus(Store(0, 0)).message(), "the request has no points");
-  EXPECT_EQ(ReasonOf(StoreStatus(Store(0, 10'001))), Reason::kLimitExceeded);
   request = Store(0, 3);
   request.mutable_points(1)->clear_id();
   EXPECT_EQ(StoreStatus(request).message(),
@@ -411,10 +410,9 @@ TEST_F(GrpcServiceTest, RejectsInvalidSearches) {
   EXPECT_EQ(SearchStatus(Query({1}, 3)).message(), "vector: dimension 1, expected 2");
   EXPECT_EQ(SearchStatus(Query({1, kNaN}, 3)).message(), "vector: component 1 is NaN");
   EXPECT_EQ(SearchStatus(Query({1, 1}, 0)).message(), "k is 0, it must be at least 1");
-  EXPECT_EQ(SearchStatus(Query({1, 1}, 16'385)).message(), "k is 16385, the limit is 16384");
-  v1::SearchRequest request = Query({1, 1}, 3);
-  request.mutable_queries(0)->set_ef(65'537);
-  EXPECT_EQ(SearchStatus(request).message(), "ef is 65537, the limit is 65536");
+  v1::SearchRequest request = Query({1, 1}, UINT32_MAX);
+  request.mutable_queries(0)->set_ef(UINT32_MAX);
+  EXPECT_TRUE(SearchStatus(request).ok());
   request = Query({1, 1}, 3);
   request.mutable_queries(0)->set_vector_name("other");
   EXPECT_THAT(std::string(SearchStatus(request).message()), HasSubstr("no vector 'other'"));
@@ -696,6 +694,7 @@ TEST_F(GrpcDecodeBudgetTest, AppliesToEachStreamedMessage) {
   EXPECT_EQ(ack.error().reason(), "LIMIT_EXCEEDED");
   EXPECT_THAT(ack.error().message(), HasSubstr("memory budget"));
 
+  message.clear_collection();  // The rejected message named it.
   *message.mutable_points() = Store(0, 1).points();
   ASSERT_TRUE(stream->Write(message));
   ASSERT_TRUE(stream->Read(&ack));

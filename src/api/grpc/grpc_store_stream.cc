@@ -1,11 +1,13 @@
 #include "api/grpc/grpc_store_stream.h"
 
+#include <atomic>
 #include <deque>
 #include <memory>
 #include <string>
 #include <utility>
 
 #include "api/grpc/grpc_convert.h"
+#include "api/grpc/request_parser.h"
 #include "base/mutex.h"
 #include "gateway/decode_budget.h"
 #include "net/grpc/service.h"
@@ -21,6 +23,8 @@ struct Batch {
   v1::StoreVectorsRequest request;
   v1::StoreVectorsResponse response;
   size_t request_bytes = 0;
+  std::shared_ptr<MemoryCharge> memory;  // Covers the decoded request.
+  Status parsed;  // An error if its budget did not allow parsing the message.
 };
 
 // Handles a StoreVectors stream by reading, writing and acknowledging messages concurrently.
@@ -84,6 +88,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   }
 
   void OnCancelled() override {
+    cancelled_.store(true, std::memory_order_relaxed);
     {
       MutexLock lock(mutex_);
       broken_ = true;
@@ -93,13 +98,32 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   }
 
  private:
-  StatusOr<UpsertPoints> DecodeMessage(const v1::StoreVectorsRequest& message) const {
-    const gateway::DecodeScope scope(&options_.decode_budget);
-    return ToUpsertPoints(message);
+  bool Parse(const std::string& bytes, v1::StoreVectorsRequest* request) override {
+    const std::shared_ptr<MemoryCharge> memory =
+        gateway::MakeDecodeCharge(options_.decode_budget, deadline_, &cancelled_);
+    const gateway::DecodeScope scope(memory.get());
+    const Status parsed = ParseRequest(bytes, request);
+    if (ReasonOf(parsed) == Reason::kInvalidArgument) return false;
+    if (!parsed.ok()) {
+      // Only this message is rejected, and later ones may rely on the collection that it names.
+      request->Clear();
+      request->set_collection(
+          FindStringField(bytes, v1::StoreVectorsRequest::kCollectionFieldNumber));
+    }
+    MutexLock lock(mutex_);
+    reading_->memory = memory;
+    reading_->parsed = parsed;
+    return true;
+  }
+
+  static StatusOr<UpsertPoints> DecodeMessage(const Batch& batch) {
+    VECTRON_RETURN_IF_ERROR(batch.parsed);
+    const gateway::DecodeScope scope(batch.memory.get());
+    return ToUpsertPoints(batch.request);
   }
 
   void Write(std::unique_ptr<Batch> batch) {
-    StatusOr<UpsertPoints> op = DecodeMessage(batch->request);
+    StatusOr<UpsertPoints> op = DecodeMessage(*batch);
     if (!op.ok()) return OnStored(std::move(batch), op.status());
     gateway::RequestOptions request{.deadline = deadline_,
                                     .write_session = ToWriteSession(batch->request.session())};
@@ -173,7 +197,8 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     waiting_bytes_ -= batch->request_bytes;
     // Do not retain the memory of large messages.
     constexpr size_t kSpareBytesMax = 4 << 20;
-    if (batch->request_bytes <= kSpareBytesMax) spare_.push_back(std::move(batch));
+    const size_t decoded_bytes = std::exchange(batch->memory, nullptr)->bytes();
+    if (batch->request_bytes + decoded_bytes <= kSpareBytesMax) spare_.push_back(std::move(batch));
   }
 
   // Must be the last action of a callback, because the stream may be destroyed afterwards.
@@ -196,6 +221,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
   const GrpcServiceOptions options_;
   Deadline deadline_ = kNoDeadline;
+  std::atomic<bool> cancelled_{false};
 
   Mutex mutex_;
   std::string collection_ ABSL_GUARDED_BY(mutex_);  // The most recently named collection.

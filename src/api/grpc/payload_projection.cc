@@ -2,7 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+
 #include "api/grpc/grpc_convert.h"
+#include "model/collection.h"
 #include "model/payload/edit.h"
 #include "model/select.h"
 
@@ -28,7 +31,13 @@ StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
   if (projection.include_.empty()) selected.payload_exclude = projection.exclude_;
   selected.payload = select.payload();
   selected.vectors = select.vectors();
-  selected.vector_names.assign(select.vector_names().begin(), select.vector_names().end());
+  // The list is searched for every vector of every record, so it must be short. More distinct names
+  // than a collection can have include an unknown one, which validation reports.
+  std::vector<std::string>& names = selected.vector_names;
+  for (const std::string& name : select.vector_names()) {
+    if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);
+    if (names.size() > kVectorNamesMax) break;
+  }
   return projection;
 }
 

@@ -57,6 +57,7 @@ vectron_test(rest_test
   SOURCES
     testing/fake_gateway.cc
     cluster_routes_test.cc
+    dialect/decode_budget_test.cc
     http/cors_test.cc
     http/media_type_test.cc
     http/server_test.cc

@@ -34,6 +34,7 @@ Status ReadStringMembers(JsonReader* json, std::initializer_list<Member> members
 }
 
 Status ReadAction(JsonReader* json, cluster::AliasChange* change) {
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(*change)));
   int count = 0;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     ++count;

@@ -51,6 +51,8 @@ class Call {
   void Send(HttpResponse response);
   // Adds a header to the response, whether it is a success or an error.
   void AddHeader(std::string name, std::string value);
+  // Keeps the decoded request charged for as long as the call lives.
+  void KeepCharged(std::shared_ptr<MemoryCharge> memory) { decoded_ = std::move(memory); }
 
  private:
   double SecondsSinceReceived() const;
@@ -62,6 +64,7 @@ class Call {
   const Clock* const clock_;
   const std::shared_ptr<FairExecutor> codec_;
   std::vector<std::pair<std::string, std::string>> headers_;
+  std::shared_ptr<MemoryCharge> decoded_;
 };
 
 using CallPtr = std::shared_ptr<Call>;

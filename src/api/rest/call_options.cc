@@ -125,6 +125,16 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
   return options;
 }
 
+Deadline DeadlineOf(const Call& call, Duration default_timeout) {
+  gateway::RequestOptions options;
+  options.deadline = call.request().received_at + default_timeout;
+  for (const auto& [name, value] : call.query()) {
+    if (ParamFromName(name) != QueryParam::kTimeout) continue;
+    Apply(QueryParam::kTimeout, name, value, call.request().received_at, &options).IgnoreError();
+  }
+  return options.deadline;
+}
+
 bool HasFlag(const Call& call, std::string_view name) {
   return std::any_of(call.query().begin(), call.query().end(), [&](const auto& param) {
     return param.first == name && param.second == "true";

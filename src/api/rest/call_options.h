@@ -27,6 +27,8 @@ inline constexpr std::initializer_list<QueryParam> kTimeoutParam = {QueryParam::
 StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
                                                    std::initializer_list<QueryParam> allowed,
                                                    Duration default_timeout);
+// Returns only the deadline. An invalid timeout is ignored here and reported by ParseCallOptions.
+Deadline DeadlineOf(const Call& call, Duration default_timeout);
 
 // Returns true if the query string contains `name`=true.
 bool HasFlag(const Call& call, std::string_view name);

@@ -110,10 +110,10 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups>
 }  // namespace
 
 void AddGroupRoutes(const RestContext& context, Router* router) {
-  using Parse = StatusOr<ParsedGroups> (*)(std::string_view, const Limits&);
+  using Parse = StatusOr<ParsedGroups> (*)(std::string_view);
   const auto add = [&](const char* pattern, Parse parse) {
     router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {
-      Run(context, call, parse(call->request().body, context.limits));
+      Run(context, call, parse(call->request().body));
     });
   };
   add("/collections/{collection_name}/points/query/groups", ParseQueryGroups);

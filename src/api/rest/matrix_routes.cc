@@ -19,6 +19,7 @@ namespace {
 void WritePairs(const gateway::Matrix& matrix, JsonWriter* json) {
   json->Begin('{').Key("pairs").Begin('[');
   for (size_t i = 0; i < matrix.ids.size(); ++i) {
+    if (!ChargeWork(matrix.nearest[i].size() * work::kLookup)) break;
     for (const ScoredRecord& hit : matrix.nearest[i]) {
       json->Begin('{').Key("a").Value(matrix.ids[i]).Key("b").Value(hit.record.id);
       json->Key("score").Value(hit.score).End('}');
@@ -33,6 +34,7 @@ void WriteOffsets(const gateway::Matrix& matrix, JsonWriter* json) {
   const auto write_column = [&](const char* name, const auto& value_of) {
     json->Key(name).Begin('[');
     for (size_t i = 0; i < matrix.ids.size(); ++i) {
+      if (!ChargeWork(matrix.nearest[i].size() * work::kLookup)) break;
       for (const ScoredRecord& hit : matrix.nearest[i]) json->Value(value_of(i, hit));
     }
     json->End(']');
@@ -56,14 +58,15 @@ void Send(const CallPtr& call, const gateway::Matrix& matrix, MatrixWriter write
   std::string out;
   JsonWriter json(&out);
   write(matrix, &json);
-  call->SendOk(std::move(out));
+  const Status status = CheckBudget();
+  status.ok() ? call->SendOk(std::move(out)) : call->SendError(status);
 }
 
 void Run(const RestContext& context, const CallPtr& call, MatrixWriter write) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const gateway::MatrixQuery request,
-                         ParseMatrix(call->request().body, context.limits));
+                         ParseMatrix(call->request().body));
   context.gateway->QueryMatrix(
       call->param(0), request, std::move(options),
       Then<gateway::Matrix>(

@@ -76,25 +76,25 @@ TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
         {"PointIdsList", ReadDelete},         {"SetPayload", ReadSetPayload},
         {"DeletePayload", ReadDeletePayload}};
     for (const auto& [name, read] : kWrites) {
-      if (schema == name) return text(ParseWrite(body, read, limits));
+      if (schema == name) return text(ParseWrite(body, read));
     }
     if (schema == "UpdateOperations") return text(ParseOperations(body, limits));
-    if (schema == "PointRequest") return text(ParseRetrieve(body, limits));
+    if (schema == "PointRequest") return text(ParseRetrieve(body));
     if (schema == "ScrollRequest") return text(ParseScroll(body));
     if (schema == "CountRequest") return text(ParseCount(body));
     if (schema == "FacetRequest") return text(ParseFacet(body));
     if (schema == "OrderBy") return text(ParseScroll(R"({"order_by":)" + body + "}"));
-    if (schema == "QueryRequest") return text(ParseQuery(body, limits));
-    if (schema == "SearchRequest") return text(ParseSearch(body, limits));
-    if (schema == "RecommendRequest") return text(ParseRecommend(body, limits));
-    if (schema == "DiscoverRequest") return text(ParseDiscover(body, limits));
-    if (schema == "QueryGroupsRequest") return text(ParseQueryGroups(body, limits));
-    if (schema == "SearchGroupsRequest") return text(ParseSearchGroups(body, limits));
-    if (schema == "MatrixRequest") return text(ParseMatrix(body, limits));
-    if (schema == "QueryKind") return text(ParseQuery(R"({"query":)" + body + "}", limits));
-    if (schema == "Prefetch") return text(ParseQuery(R"({"prefetch":)" + body + "}", limits));
+    if (schema == "QueryRequest") return text(ParseQuery(body));
+    if (schema == "SearchRequest") return text(ParseSearch(body));
+    if (schema == "RecommendRequest") return text(ParseRecommend(body));
+    if (schema == "DiscoverRequest") return text(ParseDiscover(body));
+    if (schema == "QueryGroupsRequest") return text(ParseQueryGroups(body));
+    if (schema == "SearchGroupsRequest") return text(ParseSearchGroups(body));
+    if (schema == "MatrixRequest") return text(ParseMatrix(body));
+    if (schema == "QueryKind") return text(ParseQuery(R"({"query":)" + body + "}"));
+    if (schema == "Prefetch") return text(ParseQuery(R"({"prefetch":)" + body + "}"));
     if (schema == "SearchParams") {
-      return text(ParseQuery(R"({"query":[1],"params":)" + body + "}", limits));
+      return text(ParseQuery(R"({"query":[1],"params":)" + body + "}"));
     }
     if (schema == "UpdateCollection") return text(ParseSettingsPatch(body));
     if (schema == "StrictModeConfig") {
@@ -116,7 +116,7 @@ TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
       return text(ParseCreateCollection("c", R"({"vectors":{"x":)" + body + "}}"));
     }
     // PointStruct
-    return text(ParseWrite(R"({"points":[)" + body + "]}", ReadUpsert, limits));
+    return text(ParseWrite(R"({"points":[)" + body + "]}", ReadUpsert));
   };
   for (const char* schema : {"CreateCollection",
                              "PointsList",

@@ -32,8 +32,7 @@ void SendRecords(const CallPtr& call, const gateway::RecordsReport& report,
 void Retrieve(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  VECTRON_ASSIGN_OR_SEND(call, RetrieveRequest request,
-                         ParseRetrieve(call->request().body, context.limits));
+  VECTRON_ASSIGN_OR_SEND(call, RetrieveRequest request, ParseRetrieve(call->request().body));
   if (request.ids.empty()) return SendEmptyList(context, call, options.deadline);
   const Select select = MakeSelect(request.payload, request.vectors);
   context.gateway->Get(

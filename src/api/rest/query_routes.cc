@@ -1,5 +1,3 @@
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <iterator>
 #include <memory>
@@ -39,12 +37,7 @@ Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
 }
 
 Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits,
-                 ResponseShape shape, const Limits& limits, JsonWriter* json) {
-  if (query.is_limit_clamped && hits.size() >= query.tree.limit) {
-    return MakeError(Reason::kLimitExceeded,
-                     fmt::format("the query has too many hits: limit + offset must be at most {}",
-                                 limits.k_max));
-  }
+                 ResponseShape shape, JsonWriter* json) {
   const bool is_wrapped = shape == ResponseShape::kPoints || shape == ResponseShape::kPointsBatch;
   if (is_wrapped) json->Begin('{').Key("points");
   json->Begin('[');
@@ -77,17 +70,13 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<P
   if (queries.empty()) return SendEmptyList(context, call, options.deadline);
   std::vector<gateway::QueryTree> trees;
   trees.reserve(queries.size());
-  for (ParsedQuery& query : queries) {
-    const uint32_t limit = query.tree.limit;
-    trees.push_back(std::exchange(query.tree, {}));
-    query.tree.limit = limit;
-  }
+  for (ParsedQuery& query : queries) trees.push_back(std::move(query.tree));
   const Select select = UnionOfSelects(queries);
   const bool allow_partial = options.allow_partial;
   context.gateway->Query(
       call->param(0), std::move(trees), select, std::move(options),
-      Then<gateway::SearchReport>(call, [call, queries = std::move(queries), shape, allow_partial,
-                                         &context](const gateway::SearchReport& report) {
+      Then<gateway::SearchReport>(call, [call, queries = std::move(queries), shape,
+                                         allow_partial](const gateway::SearchReport& report) {
         AddSessionHeader(call, report.token);
         std::string out;
         JsonWriter json(&out);
@@ -95,8 +84,7 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<P
             shape == ResponseShape::kPointsBatch || shape == ResponseShape::kListBatch;
         if (is_batch) json.Begin('[');
         for (size_t i = 0; i < queries.size() && i < report.results.size(); ++i) {
-          const Status status =
-              WriteHits(queries[i], report.results[i], shape, context.limits, &json);
+          const Status status = WriteHits(queries[i], report.results[i], shape, &json);
           if (!status.ok()) return call->SendError(status);
         }
         if (is_batch) json.End(']');
@@ -104,7 +92,7 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<P
       }));
 }
 
-using ParseOne = StatusOr<ParsedQuery> (*)(std::string_view, const Limits&);
+using ParseOne = StatusOr<ParsedQuery> (*)(std::string_view);
 using ParseMany = StatusOr<std::vector<ParsedQuery>> (*)(std::string_view, const Limits&);
 
 }  // namespace
@@ -112,7 +100,7 @@ using ParseMany = StatusOr<std::vector<ParsedQuery>> (*)(std::string_view, const
 void AddQueryRoutes(const RestContext& context, Router* router) {
   const auto add_one = [&](const char* pattern, ParseOne parse, ResponseShape shape) {
     router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {
-      auto query = parse(call->request().body, context.limits);
+      auto query = parse(call->request().body);
       if (!query.ok()) return call->SendError(query.status());
       std::vector<ParsedQuery> queries;
       queries.push_back(*std::move(query));

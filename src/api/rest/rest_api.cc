@@ -23,7 +23,7 @@ RestServer::RestServer(const RestOptions& options, gateway::Gateway* gateway,
                .limits = options.limits,
                .default_timeout = options.default_timeout,
                .readiness = options.readiness},
-      router_(registry, clock, options.decode_budget),
+      router_(registry, clock, options.decode_budget, options.default_timeout),
       server_(
           MakeHttpOptions(options, &router_),
           [this](const HttpExchangePtr& exchange) { router_.Route(exchange); }, clock) {

@@ -378,10 +378,11 @@ TEST_F(RestApiTest, RejectsInvalidQueries) {
       "422 Validation error in JSON body: [internal.filter: filter.must[0]: At least one field "
       "condition must be specified]");
   EXPECT_THAT(query(R"({"query":[0,0],"limit":0})"), HasSubstr("value 0 invalid"));
-  EXPECT_THAT(query(R"({"query":[0,0],"offset":16384})"), HasSubstr("it must be below 16384"));
+  EXPECT_THAT(query(R"({"query":[0,0],"offset":4294967296})"), HasSubstr("0 to 4294967295"));
   EXPECT_THAT(query(R"({"query":[0,0],"params":{"hnsw_ef":0}})"),
               HasSubstr("params.hnsw_ef: value 0"));
-  EXPECT_THAT(query(R"({"query":[0,0],"params":{"hnsw_ef":99999}})"), HasSubstr("1 to 65536"));
+  EXPECT_THAT(query(R"({"query":[0,0],"params":{"hnsw_ef":4294967296}})"),
+              HasSubstr("1 to 4294967295"));
   EXPECT_EQ(query(R"({"query":[0,0],"lmit":3})"), "400 lmit: unknown field 'lmit'");
   EXPECT_THAT(query(R"({"query":[0,0,0]})"), HasSubstr("dimension 3, expected 2"));
   EXPECT_THAT(query(R"({"query":[0,1e39]})"), HasSubstr("query[1]: a number too large"));
@@ -512,12 +513,8 @@ TEST_F(RestApiTest, RejectsMalformedJson) {
               HasSubstr("nested deeper than 64"));
 }
 
-TEST_F(RestApiTest, RejectsTooManyPointsAndQueries) {
+TEST_F(RestApiTest, RejectsTooManyQueries) {
   CreateC();
-  std::string ids;
-  for (int i = 0; i <= 10'000; ++i) ids += fmt::format("{}{}", ids.empty() ? "" : ",", i);
-  EXPECT_EQ(Error("POST", "/collections/c/points/delete", fmt::format(R"({{"points":[{}]}})", ids)),
-            "400 more than 10000 ids in one request");
   std::string searches;
   for (int i = 0; i <= 1024; ++i)
     searches += searches.empty() ? "" : ",", searches += R"({"query":1})";

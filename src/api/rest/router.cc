@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "api/rest/call_options.h"
 #include "api/rest/http/media_type.h"
 #include "api/rest/http/response.h"
 #include "api/rest/http/url.h"
@@ -52,10 +53,12 @@ struct Router::Entry {
   }
 };
 
-Router::Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget)
+Router::Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget,
+               Duration default_timeout)
     : registry_(registry),
       clock_(clock),
       decode_budget_(std::move(decode_budget)),
+      default_timeout_(default_timeout),
       unmatched_metrics_(std::make_unique<RouteMetrics>(registry, "other")),
       codec_(std::make_shared<FairExecutor>(
           FairExecutor::Options{.name = "rest-codec", .concurrency = UsableCores()})) {}
@@ -148,7 +151,10 @@ void Router::Route(const HttpExchangePtr& exchange) {
       entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
   if (!content_type_status.ok()) return call->SendError(content_type_status);
   call->Run(nullptr, [this, call, entry] {
-    const gateway::DecodeScope scope(&decode_budget_);
+    const std::shared_ptr<MemoryCharge> memory = gateway::MakeDecodeCharge(
+        decode_budget_, DeadlineOf(*call, default_timeout_), call->exchange().client_gone());
+    call->KeepCharged(memory);
+    const gateway::DecodeScope scope(memory.get());
     RunCatchingExceptions(call, [&] { entry->handler(call); });
   });
 }

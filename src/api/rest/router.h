@@ -20,7 +20,8 @@ enum class RouteBody { kNone, kJson };
 class Router {
  public:
   // `registry` and `clock` must outlive the router.
-  Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget);
+  Router(MetricsRegistry* registry, const Clock* clock, Budget::Options decode_budget,
+         Duration default_timeout);
   ~Router();
 
   // Adds a route such as "/collections/{name}/points". A segment in braces matches any segment, and
@@ -54,6 +55,7 @@ class Router {
   MetricsRegistry* const registry_;
   const Clock* const clock_;
   const Budget::Options decode_budget_;
+  const Duration default_timeout_;
   std::vector<std::unique_ptr<Entry>> entries_;
   std::unique_ptr<RouteMetrics> unmatched_metrics_;  // Metrics of requests that match no route.
   // Parses large requests and encodes large responses. Connections bound its queues.

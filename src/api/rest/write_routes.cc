@@ -14,7 +14,7 @@ void Write(const RestContext& context, WriteParser read, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, gateway::WriteRequest request,
-                         ParseWrite(call->request().body, read, context.limits));
+                         ParseWrite(call->request().body, read));
   gateway::RunWrite(context.gateway, call->param(0), std::move(request), std::move(options),
                     Then<gateway::WriteReport>(call, [call](const gateway::WriteReport& report) {
                       SendWriteReport(call, report);

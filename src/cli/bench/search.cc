@@ -172,18 +172,18 @@ StatusOr<uint32_t> FindEf(const SearchOptions& options, Searcher* searcher) {
     VECTRON_CHECK(measurement.recall.has_value());
     return *measurement.recall >= options.target_recall;
   };
-  const uint32_t ef_max = Limits().ef_max;
+  constexpr uint32_t kTunedEfMax = 65'536;
   uint32_t low = 0;  // known to miss the target
   uint32_t high = options.k;
   for (;;) {
     VECTRON_ASSIGN_OR_RETURN(const bool enough, reaches(high));
     if (enough) break;
-    if (high >= ef_max) {
+    if (high >= kTunedEfMax) {
       return MakeError(Reason::kUnavailable, fmt::format("recall {} is not reached, even at ef {}",
-                                                         options.target_recall, ef_max));
+                                                         options.target_recall, kTunedEfMax));
     }
     low = high;
-    high = std::min(ef_max, high * 2);
+    high = std::min(kTunedEfMax, high * 2);
   }
   while (low != 0 && high - low > 1) {
     const uint32_t middle = low + (high - low) / 2;

@@ -1,73 +1,109 @@
 #include "gateway/query/distance_matrix.h"
 
 #include <algorithm>
+#include <memory>
 #include <utility>
 
+#include "base/charged_sort.h"
 #include "base/json_object.h"
+#include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
 #include "gateway/query/query_filter.h"
 
 namespace vectron::gateway {
 namespace {
 
-// Builds one nearest neighbor query per sampled point.
-std::vector<QueryTree> NearestQueries(const MatrixQuery& request, std::vector<ScoredRecord> sample,
-                                      Matrix* matrix) {
-  for (const ScoredRecord& hit : sample) matrix->ids.push_back(hit.record.id);
-  const std::string filter = WithIds(matrix->ids);
-  std::vector<QueryTree> trees;
-  for (ScoredRecord& hit : sample) {
-    QueryTree& tree = trees.emplace_back();
-    NamedVector& vector = hit.record.vectors.front();
-    tree.query =
-        NearestQuery{.vector = QueryVector{std::move(vector.values), std::move(vector.indices)}};
-    tree.vector_name = request.vector_name;
-    tree.filter = filter;
-    tree.limit = request.limit + 1;  // The point will find itself.
-    tree.exact = true;
-  }
-  return trees;
-}
+// Runs one nearest neighbor query per sampled point, in consecutive batches.
+class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
+ public:
+  MatrixRows(Gateway* gateway, size_t batch_count_max, std::string collection, MatrixQuery request,
+             RequestOptions options, Callback<Matrix> done)
+      : gateway_(gateway),
+        batch_count_max_(batch_count_max),
+        collection_(std::move(collection)),
+        request_(std::move(request)),
+        options_(std::move(options)),
+        done_(std::move(done)) {}
 
-void ComputeSampleDistances(Gateway* gateway, const std::string& collection,
-                            const MatrixQuery& request, RequestOptions options,
-                            SearchReport sampled, Callback<Matrix> done) {
-  std::vector<ScoredRecord> sample = std::move(sampled.results.front());
-  // A point's vector may have been deleted since it was sampled.
-  std::erase_if(sample, [](const ScoredRecord& hit) { return hit.record.vectors.empty(); });
-  std::sort(sample.begin(), sample.end(),
-            [](const ScoredRecord& a, const ScoredRecord& b) { return a.record.id < b.record.id; });
-  Matrix matrix;
-  matrix.token = std::move(sampled.token);
-  if (sample.size() < 2) return done(std::move(matrix));
-  // Each query lists all sampled ids in its filter.
-  const auto memory = std::make_shared<MemoryCharge>(options.budget);
-  size_t filter_bytes = 0;
-  for (const ScoredRecord& hit : sample) filter_bytes += hit.record.id.ToString().size();
-  if (Status fits = memory->Add(sample.size() * filter_bytes); !fits.ok()) return done(fits);
-  std::vector<QueryTree> trees = NearestQueries(request, std::move(sample), &matrix);
-  gateway->Query(collection, std::move(trees), {}, std::move(options),
-                 [limit = request.limit, memory, matrix = std::move(matrix),
-                  done = std::move(done)](StatusOr<SearchReport> report) mutable {
-                   if (!report.ok()) return done(report.status());
-                   MergeSessionToken(report->token, &matrix.token);
-                   matrix.nearest = std::move(report->results);
-                   matrix.memory = std::move(report->memory);
-                   for (size_t i = 0; i < matrix.ids.size(); ++i) {
-                     std::vector<ScoredRecord>& hits = matrix.nearest[i];
-                     std::erase_if(hits, [&](const ScoredRecord& hit) {
-                       return hit.record.id == matrix.ids[i];
-                     });
-                     if (hits.size() > limit) hits.resize(limit);
-                   }
-                   done(std::move(matrix));
-                 });
-}
+  void Start(SearchReport sampled) {
+    sample_ = std::move(sampled.results.front());
+    sample_memory_ = std::move(sampled.memory);
+    matrix_.token = std::move(sampled.token);
+    matrix_.memory = std::make_shared<MemoryCharge>(options_.budget);
+    // A point's vector may have been deleted since it was sampled.
+    std::erase_if(sample_, [](const ScoredRecord& hit) { return hit.record.vectors.empty(); });
+    if (sample_.size() < 2) return done_(std::move(matrix_));
+    const Status sorted = RunWithBudget(options_.budget.get(), [this] {
+      ChargedSort(&sample_, [](const auto& a, const auto& b) { return a.record.id < b.record.id; });
+      return OkStatus();
+    });
+    if (!sorted.ok()) return done_(sorted);
+    for (const ScoredRecord& hit : sample_) matrix_.ids.push_back(hit.record.id);
+    filter_ = WithIds(matrix_.ids);
+    SendBatch();
+  }
+
+ private:
+  // Each query lists all sampled ids in its filter, so larger samples get smaller batches.
+  static constexpr size_t kBatchFilterBytes = 1 << 20;
+
+  void SendBatch() {
+    const size_t first = matrix_.nearest.size();
+    const size_t count = std::min({sample_.size() - first, batch_count_max_,
+                                   std::max<size_t>(kBatchFilterBytes / filter_.size(), 1)});
+    if (Status fits = batch_memory_.Add(count * filter_.size()); !fits.ok()) return done_(fits);
+    std::vector<QueryTree> trees(count);
+    for (size_t i = 0; i < count; ++i) {
+      QueryTree& tree = trees[i];
+      NamedVector& vector = sample_[first + i].record.vectors.front();
+      tree.query =
+          NearestQuery{.vector = QueryVector{std::move(vector.values), std::move(vector.indices)}};
+      tree.vector_name = request_.vector_name;
+      tree.filter = filter_;
+      // The point will find itself.
+      tree.limit = static_cast<uint32_t>(std::min(size_t{request_.limit} + 1, sample_.size()));
+      tree.exact = true;
+    }
+    gateway_->Query(collection_, std::move(trees), {}, options_,
+                    [self = shared_from_this()](StatusOr<SearchReport> report) {
+                      if (!report.ok()) return self->done_(report.status());
+                      self->OnRows(*std::move(report));
+                    });
+  }
+
+  void OnRows(SearchReport report) {
+    batch_memory_.Release();
+    report.memory.reset();  // The matrix is charged instead.
+    if (Status fits = matrix_.memory->Add(MemoryBytes(report)); !fits.ok()) return done_(fits);
+    MergeSessionToken(report.token, &matrix_.token);
+    for (std::vector<ScoredRecord>& hits : report.results) {
+      const PointId& own = matrix_.ids[matrix_.nearest.size()];
+      std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.record.id == own; });
+      if (hits.size() > request_.limit) hits.resize(request_.limit);
+      matrix_.nearest.push_back(std::move(hits));
+    }
+    if (matrix_.nearest.size() < sample_.size()) return SendBatch();
+    sample_memory_.reset();
+    done_(std::move(matrix_));
+  }
+
+  Gateway* const gateway_;
+  const size_t batch_count_max_;
+  const std::string collection_;
+  const MatrixQuery request_;
+  const RequestOptions options_;
+  Callback<Matrix> done_;
+  std::vector<ScoredRecord> sample_;  // In id order.
+  std::string filter_;
+  Matrix matrix_;
+  ReportMemory sample_memory_;
+  MemoryCharge batch_memory_{options_.budget};
+};
 
 }  // namespace
 
-void RunMatrix(Gateway* gateway, const std::string& collection, const MatrixQuery& request,
-               RequestOptions options, Callback<Matrix> done) {
+void RunMatrix(Gateway* gateway, const Limits& limits, const std::string& collection,
+               const MatrixQuery& request, RequestOptions options, Callback<Matrix> done) {
   QueryTree sample;
   sample.query = SampleQuery{};
   sample.limit = request.sample_count;
@@ -78,11 +114,12 @@ void RunMatrix(Gateway* gateway, const std::string& collection, const MatrixQuer
   trees.push_back(std::move(sample));
   const Select select{.vectors = true, .vector_names = {request.vector_name}};
   gateway->Query(collection, std::move(trees), select, options,
-                 [gateway, collection, request, options,
+                 [gateway, count_max = limits.batch_queries_max, collection, request, options,
                   done = std::move(done)](StatusOr<SearchReport> report) mutable {
                    if (!report.ok()) return done(report.status());
-                   ComputeSampleDistances(gateway, collection, request, std::move(options),
-                                          *std::move(report), std::move(done));
+                   std::make_shared<MatrixRows>(gateway, count_max, collection, request,
+                                                std::move(options), std::move(done))
+                       ->Start(*std::move(report));
                  });
 }
 

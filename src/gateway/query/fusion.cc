@@ -6,6 +6,8 @@
 #include <cmath>
 #include <utility>
 
+#include "base/charged_sort.h"
+
 namespace vectron::gateway {
 namespace {
 
@@ -35,7 +37,7 @@ void NormalizeScores(RankedHits* list) {
 }  // namespace
 
 void SortByScore(std::vector<ScoredRecord>* hits) {
-  std::sort(hits->begin(), hits->end(), [](const ScoredRecord& a, const ScoredRecord& b) {
+  ChargedSort(hits, [](const ScoredRecord& a, const ScoredRecord& b) {
     return a.score != b.score ? a.score > b.score : a.record.id < b.record.id;
   });
 }
@@ -48,6 +50,7 @@ std::vector<ScoredRecord> Fuse(const FusionQuery& query, std::vector<RankedHits>
     if (!by_rank) NormalizeScores(&lists[i]);
     const float weight = i < query.weights.size() ? query.weights[i] : 1;
     for (size_t rank = 0; rank < lists[i].hits.size(); ++rank) {
+      if (!ChargeWork(work::kLookup)) return {};
       ScoredRecord& hit = lists[i].hits[rank];
       const float score = by_rank ? ScoreOfRank(rank, query.rrf_k, weight) : hit.score;
       const auto [it, is_new] = positions.emplace(hit.record.id, fused.size());

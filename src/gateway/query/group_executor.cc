@@ -19,6 +19,8 @@ using Ranking = GroupCollector::Ranking;
 
 // Enough for the candidates of most queries to be grouped in one round.
 constexpr uint32_t kFirstCandidateCount = 128;
+// Later rounds can exclude the groups that are full, so larger rounds would read more than needed.
+constexpr uint32_t kRoundHitsMax = 16'384;
 // Bounds the scan of a field whose values, such as fractions, cannot be grouped.
 constexpr int kEmptyRoundsMax = 12;
 
@@ -80,10 +82,8 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
                  .group_size = query_.group_size,
                  .budget = options_.budget};
     groups_.emplace(grouping_);
-    hit_count_ = SaturatingProduct(tree.limit, query_.group_size, limits_.k_max);
-    if (HasFixedCandidates(tree)) {
-      hit_count_ = std::max(hit_count_, std::min(kFirstCandidateCount, limits_.k_max));
-    }
+    hit_count_ = SaturatingProduct(tree.limit, query_.group_size, kRoundHitsMax);
+    if (HasFixedCandidates(tree)) hit_count_ = std::max(hit_count_, kFirstCandidateCount);
     Search();
   }
 
@@ -112,11 +112,10 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
     report_.explanations.insert(report_.explanations.end(), found.explanations.begin(),
                                 found.explanations.end());
     if (groups_->is_complete() || hits.size() < hit_count_) return Finish();
-    if (is_fixed && hit_count_ == limits_.k_max) return Finish();
     if (groups_->point_count() == grouped_count && ++empty_rounds_ == kEmptyRoundsMax) {
       return Finish();
     }
-    hit_count_ = SaturatingProduct(hit_count_, 2, limits_.k_max);
+    hit_count_ = SaturatingProduct(hit_count_, 2, is_fixed ? UINT32_MAX : kRoundHitsMax);
     Search();
   }
 

@@ -39,6 +39,8 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
   std::vector<PayloadValue> found;
   for (const ScoredRecord& hit : hits) {
     if (!seen_.insert(hit.record.id).second) continue;
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
+    VECTRON_RETURN_IF_ERROR(memory_.Add(2 * sizeof(PointId)));
     VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser_.Parse(hit.record.payload));
     CollectValues(payload, options_.path, &found);
     if (found.empty()) continue;

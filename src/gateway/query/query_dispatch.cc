@@ -18,7 +18,7 @@ void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryT
     search.vector_name = std::move(tree.vector_name);
     auto& nearest = std::get<NearestQuery>(tree.query);
     search.vector = std::move(std::get<QueryVector>(nearest.vector).values);
-    search.k = tree.limit + tree.offset;
+    search.k = HitCountOf(tree);
     search.ef = tree.ef;
     search.exact = tree.exact;
     search.score_threshold = tree.score_threshold;

@@ -250,6 +250,16 @@ TEST_F(QueryExecutionTest, ErrorsIdentifyTheSubquery) {
   EXPECT_THAT(ErrorOf(weighted), HasSubstr("idf: vector ''"));
 }
 
+TEST_F(QueryExecutionTest, LimitAndOffsetMayHaveAnyValue) {
+  Fill(3);
+  for (QueryTree tree :
+       {Nearest({1, 0}), QueryTree(), Over({Nearest({1, 0}, UINT32_MAX)}, FusionQuery{})}) {
+    tree.limit = UINT32_MAX;
+    tree.offset = 10;
+    EXPECT_EQ(HitsOf(tree).size(), kPointCount - 10);
+  }
+}
+
 // Each value forms a group, so a point with many values is in many groups.
 TEST_F(QueryExecutionTest, PointInManyGroupsIsStoredOnce) {
   Fill(1);

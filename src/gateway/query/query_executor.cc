@@ -73,7 +73,7 @@ uint32_t CandidateCount(const QueryTree& tree) {
   if (nearest != nullptr && nearest->mmr.has_value() && nearest->mmr->candidate_count > 0) {
     return nearest->mmr->candidate_count;
   }
-  return tree.limit + tree.offset;
+  return HitCountOf(tree);
 }
 
 // Calls visit(indices, values) for all vectors of a search.
@@ -217,8 +217,8 @@ Status QueryExecutor::Advance(QueryNode* node) {
   if (is_empty) {
     // An invalid query must fail even if its prefetches found nothing.
     if (node->search.has_value()) {
-      node->search->k = std::min(CandidateCount(*node->tree), limits_.k_max);
-      VECTRON_RETURN_IF_ERROR(ValidateSearch(config_, *node->search, limits_));
+      node->search->k = CandidateCount(*node->tree);
+      VECTRON_RETURN_IF_ERROR(ValidateSearch(config_, *node->search));
     }
     node->is_done = true;
     return OkStatus();
@@ -230,7 +230,10 @@ Status QueryExecutor::Merge(QueryNode* node) {
   std::vector<ScoredRecord> hits;
   if (const auto* fusion = std::get_if<FusionQuery>(&node->tree->query)) {
     std::vector<RankedHits> lists;
+    MemoryCharge memory;  // The fused list and its index.
     for (QueryNode* prefetch : node->prefetches) {
+      VECTRON_RETURN_IF_ERROR(
+          memory.Add(prefetch->hits.size() * (sizeof(ScoredRecord) + 2 * sizeof(PointId))));
       RankedHits& list = lists.emplace_back();
       list.hits = std::move(prefetch->hits);
       const bool uses_metric_score = prefetch->search.has_value() && !prefetch->search->examples;
@@ -281,7 +284,7 @@ Select QueryExecutor::SelectFor(const QueryNode& node) const {
 Status QueryExecutor::AddSearch(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   SearchQuery query = *node->search;
-  query.k = std::min(CandidateCount(tree), limits_.k_max);
+  query.k = CandidateCount(tree);
   // With MMR, the offset applies to the reranked hits, and all pages need the same candidates.
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest != nullptr && nearest->mmr.has_value()) query.offset = 0;
@@ -291,7 +294,7 @@ Status QueryExecutor::AddSearch(QueryNode* node) {
     query.exact = true;  // The prefetches yield few candidates.
   }
   const std::vector<PointId>& referenced_ids = ReferencedIds(*node);
-  if (referenced_ids.size() <= kOverfetchMax && query.k + referenced_ids.size() <= limits_.k_max) {
+  if (referenced_ids.size() <= kOverfetchMax && query.k + referenced_ids.size() <= UINT32_MAX) {
     query.k += static_cast<uint32_t>(referenced_ids.size());
   } else {
     filter = AllOf({WithoutIds(referenced_ids), filter});
@@ -301,7 +304,7 @@ Status QueryExecutor::AddSearch(QueryNode* node) {
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + MemoryBytes(query)));
   Select select = SelectFor(*node);
   // Send an invalid search separately, so that its error can identify the query.
-  const bool is_isolated = !ValidateSearch(config_, query, limits_).ok();
+  const bool is_isolated = !ValidateSearch(config_, query).ok();
   auto call = std::find_if(searches_.begin(), searches_.end(), [&](const SearchCall& other) {
     return !is_isolated && !other.is_isolated && other.select == select &&
            other.queries.size() < limits_.batch_queries_max;
@@ -321,7 +324,7 @@ Status QueryExecutor::AddScroll(QueryNode* node) {
   ScrollCall& call = scrolls_.emplace_back();
   call.node = node;
   call.select = SelectFor(*node);
-  call.query.limit = tree.limit + tree.offset;
+  call.query.limit = HitCountOf(tree);
   call.query.explain = RootOf(*node).tree->explain;
   std::vector<std::string> filters = {FilterOf(*node)};
   if (!node->prefetches.empty()) filters.push_back(WithIds(IdsOf(node->prefetches)));
@@ -408,11 +411,6 @@ Status QueryExecutor::ProcessStage() {
 Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hits) {
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
   const QueryTree& tree = *node->tree;
-  if (node->search.has_value() && CandidateCount(tree) > limits_.k_max &&
-      hits.size() >= limits_.k_max) {
-    return MakeError(Reason::kLimitExceeded,
-                     fmt::format("a prefetch reached the limit of {} hits", limits_.k_max));
-  }
   const std::vector<PointId>& referenced_ids = ReferencedIds(*node);
   std::erase_if(hits, [&](const ScoredRecord& hit) {
     return std::binary_search(referenced_ids.begin(), referenced_ids.end(), hit.record.id);
@@ -424,8 +422,9 @@ Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hi
     if (config.ok()) {
       // Drop the overfetched hits.
       if (hits.size() > CandidateCount(tree)) hits.resize(CandidateCount(tree));
-      hits = ChooseDiverse(std::move(hits), **config, nearest->mmr->diversity,
-                           size_t{tree.limit} + tree.offset);
+      MemoryCharge memory;  // The candidates and a copy of their vectors.
+      VECTRON_RETURN_IF_ERROR(memory.Add(2 * MemoryBytes(hits)));
+      hits = ChooseDiverse(std::move(hits), **config, nearest->mmr->diversity, HitCountOf(tree));
     }
   }
   hits.erase(hits.begin(), hits.begin() + std::min<ptrdiff_t>(tree.offset, std::ssize(hits)));
@@ -446,10 +445,6 @@ void QueryExecutor::FetchRecords(size_t first) {
       fetches_.push_back({node.get(), {}});
   }
   if (fetches_.empty()) return SendResults();
-  const bool fits = std::all_of(fetches_.begin(), fetches_.end(), [&](const FetchCall& call) {
-    return call.root->hits.size() <= limits_.batch_points_max;
-  });
-  if (!fits) return RerunWithInlineRecords();
   auto calls = WaitGroup::Begin([self = shared_from_this(), next](const Status& status) {
     if (!status.ok()) return self->Fail(Annotate(status, "fetching the hits"));
     const StatusOr<bool> is_complete = self->AttachRecords();

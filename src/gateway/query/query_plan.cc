@@ -63,7 +63,7 @@ Status CheckFusion(const QueryTree& tree) {
   return InvalidArgument("the weights of a fusion must be finite and non-negative");
 }
 
-Status CheckMmr(const QueryTree& tree, const Limits& limits) {
+Status CheckMmr(const QueryTree& tree) {
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest == nullptr || !nearest->mmr.has_value()) return OkStatus();
   const Mmr& mmr = *nearest->mmr;
@@ -71,36 +71,29 @@ Status CheckMmr(const QueryTree& tree, const Limits& limits) {
     return InvalidArgument(
         fmt::format("the diversity is {}, it must be from 0 to 1", mmr.diversity));
   }
-  if (mmr.candidate_count <= limits.k_max) return OkStatus();
-  return MakeError(Reason::kLimitExceeded,
-                   fmt::format("the number of candidates is {}, the limit is {}",
-                               mmr.candidate_count, limits.k_max));
+  return OkStatus();
 }
 
-Status CheckOne(const QueryTree& tree, bool is_prefetch, const Limits& limits) {
+Status CheckOne(const QueryTree& tree) {
   VECTRON_RETURN_IF_ERROR(CheckCombination(tree));
   VECTRON_RETURN_IF_ERROR(CheckFusion(tree));
-  VECTRON_RETURN_IF_ERROR(CheckMmr(tree, limits));
+  VECTRON_RETURN_IF_ERROR(CheckMmr(tree));
   if (const auto* formula = std::get_if<FormulaQuery>(&tree.query)) {
     VECTRON_RETURN_IF_ERROR(FormulaScorer::Make(*formula, tree.prefetches.size()).status());
   }
   if (tree.limit == 0) return InvalidArgument("limit is 0, it must be at least 1");
-  const uint64_t k = uint64_t{tree.limit} + tree.offset;
-  // A prefetch may exceed k_max here. It fails later if it actually finds that many hits.
-  if (k <= (is_prefetch ? UINT32_MAX : limits.k_max)) return OkStatus();
-  return MakeError(Reason::kLimitExceeded,
-                   fmt::format("limit + offset is {}, at most {}", k, limits.k_max));
+  return ChargeWorkOrFail(work::kRecord);
 }
 
 class Planner {
  public:
-  Planner(size_t query_count, const Limits& limits) : query_count_(query_count), limits_(limits) {}
+  explicit Planner(size_t query_count) : query_count_(query_count) {}
 
   StatusOr<QueryNode*> Plan(QueryTree* tree, QueryNode* parent, size_t position, size_t depth) {
     auto owned = std::make_unique<QueryNode>();
     QueryNode* const node = owned.get();
     *node = {.tree = tree, .parent = parent, .position = position};
-    Status status = CheckOne(*tree, parent != nullptr, limits_);
+    Status status = CheckOne(*tree);
     if (depth > kQueryDepthMax || ++node_count_ > kQueryNodesMax) {
       status = MakeError(
           Reason::kLimitExceeded,
@@ -123,7 +116,6 @@ class Planner {
 
  private:
   const size_t query_count_;
-  const Limits& limits_;
   size_t node_count_ = 0;
   std::vector<std::unique_ptr<QueryNode>> nodes_;
 };
@@ -255,7 +247,7 @@ StatusOr<std::vector<std::unique_ptr<QueryNode>>> PlanQueries(std::vector<QueryT
                      fmt::format("the number of queries is {}, the limit is {}", trees->size(),
                                  limits.batch_queries_max));
   }
-  Planner planner(trees->size(), limits);
+  Planner planner(trees->size());
   for (size_t i = 0; i < trees->size(); ++i) {
     planner.BeginQuery();
     VECTRON_RETURN_IF_ERROR(planner.Plan(&(*trees)[i], nullptr, i, 1).status());

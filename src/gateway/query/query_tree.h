@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <map>
 #include <optional>
@@ -160,6 +161,11 @@ struct QueryTree {
   bool explain = false;  // See SearchQuery. Applies to all searches in the tree.
 };
 
+// Returns limit + offset, or the largest count if that overflows.
+inline uint32_t HitCountOf(const QueryTree& tree) {
+  return static_cast<uint32_t>(std::min<uint64_t>(uint64_t{tree.limit} + tree.offset, UINT32_MAX));
+}
+
 inline constexpr size_t kQueryDepthMax = 16;
 inline constexpr size_t kQueryNodesMax = 256;
 
@@ -177,8 +183,8 @@ struct GroupQuery {
 struct MatrixQuery {
   std::string vector_name;
   std::string filter;          // In the format of SearchQuery::filter.
-  uint32_t sample_count = 10;  // From 2 to Limits::batch_queries_max.
-  uint32_t limit = 3;          // Neighbors per point. Below Limits::k_max.
+  uint32_t sample_count = 10;  // At least 2.
+  uint32_t limit = 3;          // Neighbors per point.
 };
 
 }  // namespace vectron::gateway

@@ -66,17 +66,19 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     for (const auto& node : nodes_) {
       const LookupLocation from = LocationOf(*node->tree);
       Source& source = sources_.at(from.collection);
+      const size_t known_count = source.ids.size();
       VisitVectors(node->tree, [&](const VectorInput& input) {
         const auto* id = std::get_if<PointId>(&input);
         if (id == nullptr) return;
         source.ids.push_back(*id);
-        // Skip an unknown vector name here. It is reported only after the point has been found.
-        if (FindVectorConfig(source.info.config, from.vector_name).ok()) {
-          source.vector_names.push_back(from.vector_name);
-        }
         if (from.collection != collection_) return;
         result_.referenced_ids[RootOf(*node).position].push_back(*id);
       });
+      // Skip an unknown vector name here. It is reported only after the point has been found.
+      if (source.ids.size() > known_count &&
+          FindVectorConfig(source.info.config, from.vector_name).ok()) {
+        source.vector_names.push_back(from.vector_name);
+      }
     }
     auto calls = WaitGroup::Begin([self = shared_from_this()](Status status) {
       if (status.ok())
@@ -147,8 +149,9 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     for (const NamedVector& vector : it->second->vectors) {
       if (vector.name != name) continue;
       constexpr size_t kCopies = 2;  // One in the query and one in the planned search.
-      VECTRON_RETURN_IF_ERROR(result_.memory->Add(kCopies * ContentBytes(vector)));
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(ContentBytes(vector)));
+      VECTRON_RETURN_IF_ERROR(
+          result_.memory->Add(kCopies * (sizeof(QueryVector) + ContentBytes(vector))));
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + ContentBytes(vector)));
       return QueryVector{vector.values, vector.indices};
     }
     return InvalidArgument(fmt::format("point {} has no vector '{}'", id.ToString(), name));

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "base/budget.h"
 #include "base/json_object.h"
 
 namespace vectron {
@@ -138,6 +139,8 @@ Status SetTextOption(std::string_view key, Value value, TextAnalysis* text) {
 }
 
 Status SetTextOption(std::string_view key, std::string_view value, TextAnalysis* text) {
+  MemoryCharge memory;
+  VECTRON_RETURN_IF_ERROR(memory.Add(value.size() * kJsonDocumentBytesPerByte));
   simdjson::dom::parser parser;
   Value parsed;
   if (const auto error = parser.parse(simdjson::padded_string(value)).get(parsed)) {

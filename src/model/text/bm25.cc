@@ -10,6 +10,7 @@
 #include <string>
 #include <utility>
 
+#include "base/budget.h"
 #include "model/text/analysis_json.h"
 #include "model/text/text_analyzer.h"
 
@@ -76,11 +77,32 @@ Status UseLanguage(const std::string& language, bool has_stopwords, bool has_ste
   return OkStatus();
 }
 
+// Removes a prefix of at most 256 KiB from `text` and returns it. It ends at whitespace, where
+// every tokenizer ends a token. If there is none, it ends between two characters and may split a
+// token.
+std::string_view TakePiece(std::string_view* text) {
+  constexpr size_t kPieceBytesMax = 256 << 10;
+  size_t size = text->size();
+  if (size > kPieceBytesMax) {
+    size = text->find_last_of(" \t\r\n", kPieceBytesMax - 1) + 1;  // 0 if there is none
+  }
+  if (size == 0) {
+    // A character has at most three continuation bytes.
+    size = kPieceBytesMax;
+    while (size > kPieceBytesMax - 3 && ((*text)[size] & 0xc0) == 0x80) --size;
+  }
+  const std::string_view piece = text->substr(0, size);
+  text->remove_prefix(size);
+  return piece;
+}
+
 }  // namespace
 
 StatusOr<Bm25Options> ParseBm25Options(std::string_view json) {
   Bm25Options options;
   if (json.empty()) return options;
+  MemoryCharge memory;
+  VECTRON_RETURN_IF_ERROR(memory.Add(json.size() * kJsonDocumentBytesPerByte));
   simdjson::dom::parser parser;
   simdjson::dom::element root;
   if (const auto error = parser.parse(simdjson::padded_string(json)).get(root)) {
@@ -138,13 +160,27 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   const auto analyzer = TextAnalyzer::For(options.text);
   const auto text_role = is_query ? TextAnalyzer::Role::kQuery : TextAnalyzer::Role::kStored;
   const auto count_token = [&](std::string_view token) { ++counts[IndexOf(token)]; };
-  analyzer->ForEachToken(text, text_role, count_token, TextVersion::kV1);
+  // An entry of `counts` and of the embedding.
+  constexpr size_t kTermBytes = 24;
+  MemoryCharge memory;
+  const auto count_tokens = [&](TextVersion version) -> Status {
+    counts.clear();
+    memory.Release();
+    for (std::string_view rest = text; !rest.empty();) {
+      const std::string_view piece = TakePiece(&rest);
+      VECTRON_RETURN_IF_ERROR(
+          ChargeWorkOrFail(work::kRecord + piece.size() * work::kTokenizedByte));
+      analyzer->ForEachToken(piece, text_role, count_token, version);
+      VECTRON_RETURN_IF_ERROR(memory.Add(counts.size() * kTermBytes - memory.bytes()));
+    }
+    return OkStatus();
+  };
+  VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV1));
   for (const auto& [index, count] : counts) len += count;
   // A minimum length drops the fragments of unknown words, so n-grams must stand in for them. They
   // do not add to the document's length, which keeps its weights comparable with stored vectors.
   if (options.text.tokenizer == Tokenizer::kMultilingual && options.text.min_token_len > 1U) {
-    counts.clear();
-    analyzer->ForEachToken(text, text_role, count_token, TextVersion::kV2);
+    VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV2));
   }
   Bm25Embedding embedding;
   embedding.indices.reserve(counts.size());

@@ -103,5 +103,12 @@ TEST(Bm25Test, ParsesAndValidatesOptions) {
   EXPECT_FALSE(EmbedBm25("a", broken, Bm25Role::kDocument).ok());
 }
 
+TEST(Bm25PiecesTest, ALongTextHasTheSameTermsAsAShortOne) {
+  std::string text;
+  for (int i = 0; i < 30'000; ++i) text += "apples pears ";
+  EXPECT_TRUE(EmbedBm25(text, {}, Bm25Role::kQuery).value() ==
+              EmbedBm25("apples pears", {}, Bm25Role::kQuery).value());
+}
+
 }  // namespace
 }  // namespace vectron

@@ -10,6 +10,7 @@
 #include <string_view>
 #include <utility>
 
+#include "base/budget.h"
 #include "base/check.h"
 #include "base/clock.h"
 #include "base/string_map.h"
@@ -25,6 +26,15 @@ grpc::Status Encode(const Message& message, std::string* bytes) {
   return {grpc::StatusCode::INTERNAL, "the response is too large to serialize"};
 }
 
+inline Status MalformedMessage() {
+  return InvalidArgument("the request is not a valid message of this method's request type");
+}
+
+template <typename Message>
+Status ParseMessage(const std::string& bytes, Message* message) {
+  return message->ParseFromString(bytes) ? OkStatus() : MalformedMessage();
+}
+
 // A call with one request and one response. Both are allocated in an arena whose first block is
 // embedded in this object. A small call therefore needs one allocation, and a batch of a thousand
 // points is freed in a few steps instead of thousands.
@@ -34,10 +44,12 @@ template <typename Request, typename Response>
 class UnaryCall final : public CallHandler {
  public:
   using Serve = std::function<void(UnaryCall*)>;
+  // Replaces the default parsing of the request. An error finishes the call.
+  using Parse = std::function<Status(UnaryCall*, std::string_view bytes, Request*)>;
 
-  // `serve` must outlive the call.
-  explicit UnaryCall(const Serve* serve)
-      : serve_(*serve), arena_(OptionsWith(first_block_, sizeof(first_block_))) {}
+  // `serve` and `parse`, which may be empty, must outlive the call.
+  UnaryCall(const Serve* serve, const Parse* parse)
+      : serve_(*serve), parse_(*parse), arena_(OptionsWith(first_block_, sizeof(first_block_))) {}
 
   const Request& request() const { return *request_; }
   // The response is created on first use.
@@ -52,6 +64,8 @@ class UnaryCall final : public CallHandler {
   Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
   // Set when the call is cancelled.
   const std::atomic<bool>& cancelled() const { return cancelled_; }
+  // Holds the charge for the parsed request until the call ends.
+  std::shared_ptr<MemoryCharge>& request_memory() { return request_memory_; }
 
   // Sends the response if `status` is OK, and the error otherwise. Call exactly once.
   void Finish(const grpc::Status& status) {
@@ -75,12 +89,9 @@ class UnaryCall final : public CallHandler {
       return call_->Finish(ToGrpcStatus(InvalidArgument("the call has no request message")));
     }
     request_ = google::protobuf::Arena::CreateMessage<Request>(&arena_);
-    const bool is_message = request_->ParseFromString(bytes_);
+    const Status parsed = parse_ ? parse_(this, bytes_, request_) : ParseMessage(bytes_, request_);
     bytes_ = std::string();
-    if (!is_message) {
-      return call_->Finish(ToGrpcStatus(
-          InvalidArgument("the request is not a valid message of this method's request type")));
-    }
+    if (!parsed.ok()) return call_->Finish(ToGrpcStatus(parsed));
     serve_(this);
   }
 
@@ -97,6 +108,8 @@ class UnaryCall final : public CallHandler {
   }
 
   const Serve& serve_;
+  const Parse& parse_;
+  std::shared_ptr<MemoryCharge> request_memory_;
   ServerCall* call_ = nullptr;
   bool may_run_inline_ = false;
   std::atomic<bool> cancelled_{false};
@@ -117,7 +130,7 @@ class StreamCall : public CallHandler {
     OnBegin();
   }
   void OnRead(bool ok, bool /*may_run_inline*/) final {
-    malformed_ = ok && !reading_->ParseFromString(bytes_);
+    malformed_ = ok && !Parse(bytes_, reading_);
     bytes_ = std::string();
     OnReadDone(ok && !malformed_);
   }
@@ -127,6 +140,10 @@ class StreamCall : public CallHandler {
   virtual void OnBegin() = 0;
   // `ok` is false if the client finished sending or sent a malformed message.
   virtual void OnReadDone(bool ok) = 0;
+  // Called before OnReadDone. Returns false if the message is malformed.
+  virtual bool Parse(const std::string& bytes, Request* request) {
+    return request->ParseFromString(bytes);
+  }
 
   void StartRead(Request* request) {
     reading_ = request;
@@ -174,9 +191,10 @@ class Service {
     methods_.emplace(std::string("/").append(service).append("/").append(method), std::move(make));
   }
   template <typename Request, typename Response>
-  void AddUnary(std::string_view method, std::function<void(UnaryCall<Request, Response>*)> serve) {
-    AddMethod(method, [serve = std::move(serve)] {
-      return std::make_shared<UnaryCall<Request, Response>>(&serve);
+  void AddUnary(std::string_view method, std::function<void(UnaryCall<Request, Response>*)> serve,
+                typename UnaryCall<Request, Response>::Parse parse = nullptr) {
+    AddMethod(method, [serve = std::move(serve), parse = std::move(parse)] {
+      return std::make_shared<UnaryCall<Request, Response>>(&serve, &parse);
     });
   }
 

@@ -6,6 +6,7 @@
 #include <mutex>
 #include <utility>
 
+#include "base/charged_sort.h"
 #include "base/logging.h"
 #include "base/random.h"
 #include "model/payload/order.h"
@@ -414,16 +415,25 @@ std::vector<PointId> PayloadIndexes::RewrittenOf(const VersionSet& selected,
 std::vector<PointId> PayloadIndexes::PointsOf(const VersionSet& selected,
                                               const std::optional<PointId>& from,
                                               size_t count_max) const {
-  std::vector<const PointId*> found;
+  const auto is_before = [](const PointId* a, const PointId* b) { return *a < *b; };
+  std::vector<const PointId*> first;  // max-heap
   const std::shared_lock lock(mutex_);
   for (const uint32_t number : selected) {
-    if (!from.has_value() || !(ids_[number] < *from)) found.push_back(&ids_[number]);
+    if (!ChargeWork(work::kStep)) return {};
+    const PointId* const id = &ids_[number];
+    if (from.has_value() && *id < *from) continue;
+    if (first.size() == count_max) {
+      if (first.empty() || !is_before(id, first.front())) continue;
+      std::pop_heap(first.begin(), first.end(), is_before);
+      first.pop_back();
+    }
+    first.push_back(id);
+    std::push_heap(first.begin(), first.end(), is_before);
   }
-  const size_t count = std::min(found.size(), count_max);
-  std::partial_sort(found.begin(), found.begin() + static_cast<std::ptrdiff_t>(count), found.end(),
-                    [](const PointId* a, const PointId* b) { return *a < *b; });
+  if (!ChargedSort(&first, is_before)) return {};
   std::vector<PointId> ids;
-  for (size_t i = 0; i < count; ++i) ids.push_back(*found[i]);
+  ids.reserve(first.size());
+  for (const PointId* id : first) ids.push_back(*id);
   return ids;
 }
 
@@ -511,7 +521,10 @@ std::optional<PayloadIndexes::VersionSet> PayloadIndexes::FindInColumns(
   }
   if (const auto* has_id = std::get_if<HasId>(&condition.body)) {
     std::vector<uint32_t> numbers;
-    for (const PointId& id : has_id->ids) numbers.push_back(VersionAt(id, view));
+    for (const PointId& id : has_id->ids) {
+      if (!ChargeWork(work::kLookup)) break;
+      numbers.push_back(VersionAt(id, view));
+    }
     return MakeVersionSet(std::move(numbers));
   }
   if (const auto* vector = std::get_if<HasVector>(&condition.body)) {
@@ -607,7 +620,7 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::InOrder(
       const auto end = more.begin() + static_cast<ptrdiff_t>(std::min(more.size(), count_max));
       VECTRON_RETURN_IF_ERROR(
           memory.Add(std::min(more.size(), count_max) * (sizeof(Entry) + sizeof(OrderedPoint))));
-      std::partial_sort(more.begin(), end, more.end(), is_before);
+      if (!ChargedSort(&more, is_before, count_max)) return CheckBudget();
       const std::vector<Entry> earlier = std::exchange(entries, {});
       std::set_union(earlier.begin(), earlier.end(), more.begin(), end, std::back_inserter(entries),
                      is_before);
@@ -642,7 +655,7 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::Sample(
     first.push_back(entry);
     std::push_heap(first.begin(), first.end());
   }
-  std::sort(first.begin(), first.end());
+  if (!ChargedSort(&first, std::less<>())) return CheckBudget();
   std::vector<OrderedPoint> ordered;
   ordered.reserve(first.size());
   for (const auto& [random, number] : first) ordered.push_back({random, ids_[number]});

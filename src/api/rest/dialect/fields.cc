@@ -8,6 +8,7 @@
 
 #include "base/budget.h"
 #include "gateway/decode_budget.h"
+#include "model/collection.h"
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
 #include "model/payload/uuid.h"
@@ -16,8 +17,7 @@
 namespace vectron::api::rest {
 namespace {
 
-constexpr size_t kPathsMax = 10'000;
-// Lower than kPathsMax because selector paths are processed again for each payload in a response.
+// Selector paths are processed again for each payload in a response.
 constexpr size_t kSelectedPathsMax = 1'000;
 
 Status CheckSelected(const PayloadSelector& selector) {
@@ -131,14 +131,8 @@ Status ReadCursorId(JsonReader* json, PointId* id) {
   return OkStatus();
 }
 
-Status ReadPointIds(JsonReader* json, const Limits& limits, std::vector<PointId>* ids) {
-  return json->ReadArray([&]() -> Status {
-    if (ids->size() >= limits.batch_points_max) {
-      return MakeError(Reason::kLimitExceeded,
-                       fmt::format("more than {} ids in one request", limits.batch_points_max));
-    }
-    return ReadPointId(json, &ids->emplace_back());
-  });
+Status ReadPointIds(JsonReader* json, std::vector<PointId>* ids) {
+  return json->ReadArray([&] { return ReadPointId(json, &ids->emplace_back()); });
 }
 
 Status ReadPayloadPath(JsonReader* json, PayloadPath* path) {
@@ -155,13 +149,7 @@ Status ReadPayloadPath(JsonReader* json, PayloadPath* path) {
 }
 
 Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths) {
-  return json->ReadArray([&]() -> Status {
-    if (paths->size() == kPathsMax) {
-      return MakeError(Reason::kLimitExceeded,
-                       fmt::format("more than {} payload paths", kPathsMax));
-    }
-    return ReadPayloadPath(json, &paths->emplace_back());
-  });
+  return json->ReadArray([&] { return ReadPayloadPath(json, &paths->emplace_back()); });
 }
 
 Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector) {
@@ -200,12 +188,17 @@ Status ReadVectorSelector(JsonReader* json, VectorSelector* selector) {
   if (json->Peek() != JsonReader::Kind::kArray) {
     return json->Error("expected true, false or an array of vector names");
   }
-  VECTRON_RETURN_IF_ERROR(
-      json->ReadArray([&] { return json->ReadString(&selector->names.emplace_back()); }));
-  // Remove duplicates, because the list is searched for every vector of every record.
+  // Without duplicates, because the list is searched for every vector of every record.
   std::vector<std::string>& names = selector->names;
+  VECTRON_RETURN_IF_ERROR(json->ReadArray([&]() -> Status {
+    std::string name;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+    if (std::find(names.begin(), names.end(), name) != names.end()) return OkStatus();
+    if (names.size() == kVectorNamesMax) return json->Error("too many vector names");
+    names.push_back(std::move(name));
+    return OkStatus();
+  }));
   std::sort(names.begin(), names.end());
-  names.erase(std::unique(names.begin(), names.end()), names.end());
   selector->enabled = !names.empty();
   return OkStatus();
 }

@@ -8,8 +8,8 @@
 
 #include "api/rest/dialect/json_reader.h"
 #include "base/error.h"
+#include "gateway/decode_budget.h"
 #include "model/data_ops.h"
-#include "model/limits.h"
 #include "model/payload/json_writer.h"
 #include "model/payload/path.h"
 #include "model/point.h"
@@ -29,7 +29,7 @@ Status ReadPointId(JsonReader* json, PointId* id);
 // Reads a pagination cursor: an integer or any valid string id, which is not normalized. Points
 // written over gRPC can have arbitrary string ids, and paging must be able to resume from them.
 Status ReadCursorId(JsonReader* json, PointId* id);
-Status ReadPointIds(JsonReader* json, const Limits& limits, std::vector<PointId>* ids);
+Status ReadPointIds(JsonReader* json, std::vector<PointId>* ids);
 
 // Selects the parts of the payload to include in a response.
 struct PayloadSelector {
@@ -71,14 +71,23 @@ Status SkipIgnoredValue(JsonReader* json);
 // Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.
 Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value);
 
-// Parses a whole request body, calling `visit`(reader, key) for each top-level member.
+// Parses a whole request body with `read`(reader). Stops early if the request is abandoned.
+template <typename Read>
+Status ReadJson(std::string_view body, Read read) {
+  return gateway::RunDecoder([&]() -> Status {
+    VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
+    JsonReader json(body);
+    VECTRON_RETURN_IF_ERROR(read(&json));
+    return json.Finish();
+  });
+}
+
+// Like ReadJson for an object, calling `visit`(reader, key) for each top-level member.
 template <typename Visit>
 Status ReadBody(std::string_view body, Visit visit) {
-  VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
-  JsonReader json(body);
-  VECTRON_RETURN_IF_ERROR(
-      json.ReadObject([&](std::string_view key) -> Status { return visit(&json, key); }));
-  return json.Finish();
+  return ReadJson(body, [&](JsonReader* json) {
+    return json->ReadObject([&](std::string_view key) -> Status { return visit(json, key); });
+  });
 }
 
 // Writes the members of a record that follow "id": the selected payload and vectors.

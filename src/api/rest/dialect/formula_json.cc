@@ -249,6 +249,8 @@ class FormulaParser {
 Status ReadFormula(JsonReader* json, gateway::Expression* formula) {
   std::string_view raw;
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
+  MemoryCharge memory;
+  VECTRON_RETURN_IF_ERROR(memory.Add(raw.size() * kJsonDocumentBytesPerByte));
   PayloadParser parser;
   const StatusOr<Value> root = parser.Parse(raw);
   if (!root.ok()) return json->Error("cannot parse the formula");

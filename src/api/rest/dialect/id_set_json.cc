@@ -6,15 +6,6 @@
 #include "model/validation.h"
 
 namespace vectron::api::rest {
-namespace {
-
-Status ReadSetIds(JsonReader* json, std::vector<PointId>* ids) {
-  Limits limits;
-  limits.batch_points_max = kIdSetChangeIdsMax;
-  return ReadPointIds(json, limits, ids);
-}
-
-}  // namespace
 
 StatusOr<ChangeIdSet> ParsePutIdSet(std::string name, std::string_view body) {
   ChangeIdSet change{.name = std::move(name), .kind = ChangeIdSet::Kind::kReplace};
@@ -22,7 +13,7 @@ StatusOr<ChangeIdSet> ParsePutIdSet(std::string name, std::string_view body) {
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key != "ids" && key != "rename_from") return json->UnknownField(key);
     ++members;
-    if (key == "ids") return ReadSetIds(json, &change.ids);
+    if (key == "ids") return ReadPointIds(json, &change.ids);
     change.kind = ChangeIdSet::Kind::kTake;
     return json->ReadString(&change.source);
   }));
@@ -37,7 +28,7 @@ StatusOr<ChangeIdSet> ParseIdSetChange(std::string name, ChangeIdSet::Kind kind,
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key != "ids") return json->UnknownField(key);
     has_ids = true;
-    return ReadSetIds(json, &change.ids);
+    return ReadPointIds(json, &change.ids);
   }));
   if (!has_ids) return InvalidArgument("'ids' is missing");
   return change;

@@ -42,7 +42,8 @@ void AppendKey(std::string_view key, std::string* path) {
 
 }  // namespace
 
-JsonReader::JsonReader(std::string_view text) : text_(text), scanner_(text, kDepthMax) {
+JsonReader::JsonReader(std::string_view text)
+    : text_(text), scanner_(text, kDepthMax, JsonScanner::Work::kCharged) {
   path_.reserve(16);
 }
 
@@ -103,6 +104,7 @@ Status JsonReader::Enter() {
 
 Status JsonReader::TakeKey(std::string_view* raw, std::vector<std::string_view>* seen) {
   VECTRON_RETURN_IF_ERROR(AnnotateWithPath(scanner_.TakeString(raw)));
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + raw->size() * (seen->size() + 1)));
   const bool is_escaped = raw->find('\\') != std::string_view::npos;
   const auto is_same = [&](std::string_view other) {
     if (!is_escaped && other.find('\\') == std::string_view::npos) return other == *raw;
@@ -234,6 +236,7 @@ Status JsonReader::ReadRaw(std::string_view* value) {
   const size_t begin = scanner_.offset();
   const Status status = scanner_.SkipValue(path_.size());
   if (!status.ok()) {
+    VECTRON_RETURN_IF_ERROR(CheckBudget());  // Locating the error would scan the value again.
     const std::string outer = CurrentPath();
     const std::string inner = JsonPathTo(text_.substr(begin), scanner_.offset() - begin);
     const bool dot = !outer.empty() && !inner.empty() && inner[0] != '[';

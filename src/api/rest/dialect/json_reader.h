@@ -5,6 +5,7 @@
 #include <string_view>
 #include <vector>
 
+#include "base/budget.h"
 #include "base/error.h"
 #include "base/json_scanner.h"
 
@@ -18,7 +19,7 @@ namespace vectron::api::rest {
 // Parsing through double would round twice.
 //
 // Duplicate members are rejected as ambiguous. `text` must be UTF-8 (see CheckUtf8) and must
-// outlive the reader. Not thread-safe.
+// outlive the reader. Reading stops if this thread's budget is exhausted. Not thread-safe.
 class JsonReader {
  public:
   explicit JsonReader(std::string_view text);
@@ -123,6 +124,7 @@ Status JsonReader::ReadArray(Visit visit) {
   if (!scanner_.TryTake(']')) {
     path_.back().is_index = true;
     for (;;) {
+      if (!ChargeWork(work::kStep)) return CheckBudget();
       VECTRON_RETURN_IF_ERROR(visit());
       scanner_.SkipSpace();
       if (scanner_.TryTake(']')) break;

@@ -4,13 +4,13 @@
 
 namespace vectron::api::rest {
 
-StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body, const Limits& limits) {
+StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body) {
   RetrieveRequest request;
   bool has_ids = false;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "ids") {
       has_ids = true;
-      return ReadPointIds(json, limits, &request.ids);
+      return ReadPointIds(json, &request.ids);
     }
     if (key == "with_payload") return ReadPayloadSelector(json, &request.payload);
     if (key == "with_vector" || key == "with_vectors") {

@@ -7,7 +7,6 @@
 #include "api/rest/dialect/fields.h"
 #include "base/error.h"
 #include "model/data_ops.h"
-#include "model/limits.h"
 
 // Parsers for the bodies of point reads other than searches.
 
@@ -18,7 +17,7 @@ struct RetrieveRequest {
   PayloadSelector payload = PayloadSelector::All();
   VectorSelector vectors;
 };
-StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body, const Limits& limits);
+StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body);
 
 struct ScrollBody {
   ScrollQuery query;

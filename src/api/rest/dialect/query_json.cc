@@ -38,10 +38,10 @@ Status ReadIdf(JsonReader* json, std::string* corpus) {
   });
 }
 
-Status ReadParams(JsonReader* json, const Limits& limits, gateway::QueryTree* tree) {
+Status ReadParams(JsonReader* json, gateway::QueryTree* tree) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
-    if (key == "hnsw_ef") return ReadUint32(json, 1, limits.ef_max, &tree->ef);
+    if (key == "hnsw_ef") return ReadUint32(json, 1, UINT32_MAX, &tree->ef);
     if (key == "exact") return json->TryNull() ? OkStatus() : json->ReadBool(&tree->exact);
     if (key == "quantization") return ReadQuantizationParams(json);
     if (key == "indexed_only" || key == "acorn") return SkipIgnoredValue(json);
@@ -102,8 +102,8 @@ class QueryReader {
   // Reads a member that is specific to one endpoint. Returns false if `key` is not such a member.
   using TryReadExtra = std::function<bool(std::string_view key, Status* status)>;
 
-  QueryReader(JsonReader* json, const Limits& limits, TryReadExtra try_read_extra = nullptr)
-      : json_(json), limits_(limits), try_read_extra_(std::move(try_read_extra)) {}
+  QueryReader(JsonReader* json, TryReadExtra try_read_extra = nullptr)
+      : json_(json), try_read_extra_(std::move(try_read_extra)) {}
 
   // Reads a query object. The reader must be positioned at its opening brace.
   Status ReadQuery(ParsedQuery* query) {
@@ -131,7 +131,7 @@ class QueryReader {
   Status ReadRecommend(ParsedQuery* query) {
     auto& recommend = query->tree.query.emplace<gateway::RecommendQuery>();
     VECTRON_RETURN_IF_ERROR(ReadRequest(query, [&](std::string_view key, Status* status) {
-      return TryReadRecommend(json_, key, limits_, &recommend, status) ||
+      return TryReadRecommend(json_, key, &recommend, status) ||
              TryReadVectorMember(key, &query->tree, status);
     }));
     return CheckExamples(*json_, recommend);
@@ -145,7 +145,7 @@ class QueryReader {
         has_target = !json_->TryNull();
         *status = has_target ? ReadVectorInput(json_, &discover.target) : OkStatus();
       } else if (key == "context") {
-        *status = ReadContext(json_, limits_, &discover.pairs);
+        *status = ReadContext(json_, &discover.pairs);
       } else {
         return TryReadVectorMember(key, &query->tree, status);
       }
@@ -167,7 +167,7 @@ class QueryReader {
     if (key == "limit") {
       *status = ReadLimit(query);
     } else if (key == "offset") {
-      *status = ReadUint32(json_, 0, limits_.k_max, &tree.offset);
+      *status = ReadUint32(json_, 0, UINT32_MAX, &tree.offset);
     } else if (key == "after") {
       *status = ReadAfter(json_, &tree);
     } else if (key == "with_payload") {
@@ -195,13 +195,13 @@ class QueryReader {
       return json_->UnknownField(key);
     }));
     FinishTree(&query->tree);
-    return ClampLimit(query);
+    return OkStatus();
   }
 
   // Reads a search setting. Prefetches accept these too.
   bool TryReadSetting(std::string_view key, gateway::QueryTree* tree, Status* status) {
     if (key == "params") {
-      *status = ReadParams(json_, limits_, tree);
+      *status = ReadParams(json_, tree);
     } else if (key == "score_threshold") {
       *status = ReadThreshold(json_, tree);
     } else if (key == "filter") {
@@ -226,7 +226,7 @@ class QueryReader {
 
   bool TryReadTreeMember(std::string_view key, gateway::QueryTree* tree, Status* status) {
     if (key == "query") {
-      *status = json_->TryNull() ? OkStatus() : ReadQueryValue(json_, limits_, tree);
+      *status = json_->TryNull() ? OkStatus() : ReadQueryValue(json_, tree);
     } else if (key == "prefetch") {
       *status = ReadPrefetches(tree);
     } else {
@@ -253,11 +253,11 @@ class QueryReader {
   Status ReadPrefetches(gateway::QueryTree* tree) {
     if (json_->TryNull()) return OkStatus();
     const auto read = [&]() -> Status {
-      // Limit the count, because a parsed prefetch takes much more memory than its JSON text.
       if (++node_count_ >= gateway::kQueryNodesMax) {
         return json_->Error(fmt::format("more than {} prefetches", gateway::kQueryNodesMax - 1));
       }
       gateway::QueryTree prefetch;
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(prefetch)));
       VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
         Status status;
         if (TryReadTreeMember(key, &prefetch, &status)) return status;
@@ -287,21 +287,7 @@ class QueryReader {
     return OkStatus();
   }
 
-  Status ClampLimit(ParsedQuery* query) {
-    gateway::QueryTree& tree = query->tree;
-    const uint64_t k = uint64_t{tree.limit} + tree.offset;
-    if (k <= limits_.k_max) return OkStatus();
-    if (tree.offset >= limits_.k_max) {
-      return json_->Error(
-          fmt::format("offset is {}, it must be below {}", tree.offset, limits_.k_max));
-    }
-    query->is_limit_clamped = true;
-    tree.limit = limits_.k_max - tree.offset;
-    return OkStatus();
-  }
-
   JsonReader* const json_;
-  const Limits& limits_;
   const TryReadExtra try_read_extra_;
   size_t node_count_ = 0;
 };
@@ -318,14 +304,12 @@ Status WithQdrantErrorPath(const Status& status) {
                    DetailsOf(status));
 }
 
-StatusOr<ParsedQuery> ParseOne(std::string_view body, const Limits& limits, ReadOne read) {
-  VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
-  JsonReader json(body);
-  QueryReader reader(&json, limits);
+StatusOr<ParsedQuery> ParseOne(std::string_view body, ReadOne read) {
   ParsedQuery query;
-  const Status status = (reader.*read)(&query);
-  if (!status.ok()) return WithQdrantErrorPath(status);
-  VECTRON_RETURN_IF_ERROR(json.Finish());
+  VECTRON_RETURN_IF_ERROR(ReadJson(body, [&](JsonReader* json) {
+    QueryReader reader(json);
+    return WithQdrantErrorPath((reader.*read)(&query));
+  }));
   return query;
 }
 
@@ -336,7 +320,7 @@ StatusOr<std::vector<ParsedQuery>> ParseMany(std::string_view body, const Limits
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key != "searches") return json->UnknownField(key);
     has_searches = true;
-    QueryReader reader(json, limits);
+    QueryReader reader(json);
     return json->ReadArray([&]() -> Status {
       if (queries.size() >= limits.batch_queries_max) {
         return MakeError(Reason::kLimitExceeded, fmt::format("more than {} queries in one request",
@@ -365,26 +349,24 @@ Status ReadGroupLookup(JsonReader* json, std::optional<ParsedGroups::Lookup>* lo
   return from.collection.empty() ? json->Error("'collection' is missing") : OkStatus();
 }
 
-StatusOr<ParsedGroups> ParseGroups(std::string_view body, const Limits& limits, ReadOne read) {
-  VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
-  JsonReader json(body);
+StatusOr<ParsedGroups> ParseGroups(std::string_view body, ReadOne read) {
   ParsedGroups groups;
-  QueryReader reader(&json, limits, [&](std::string_view key, Status* status) {
-    if (key == "group_by") {
-      *status = ReadPayloadPath(&json, &groups.query.group_by);
-    } else if (key == "group_size") {
-      *status = ReadUint32(&json, 1, UINT32_MAX, &groups.query.group_size);
-    } else if (key == "with_lookup") {
-      *status = ReadGroupLookup(&json, &groups.lookup);
-    } else {
-      return false;
-    }
-    return true;
-  });
   ParsedQuery query;
-  const Status status = (reader.*read)(&query);
-  if (!status.ok()) return WithQdrantErrorPath(status);
-  VECTRON_RETURN_IF_ERROR(json.Finish());
+  VECTRON_RETURN_IF_ERROR(ReadJson(body, [&](JsonReader* json) {
+    QueryReader reader(json, [&](std::string_view key, Status* status) {
+      if (key == "group_by") {
+        *status = ReadPayloadPath(json, &groups.query.group_by);
+      } else if (key == "group_size") {
+        *status = ReadUint32(json, 1, UINT32_MAX, &groups.query.group_size);
+      } else if (key == "with_lookup") {
+        *status = ReadGroupLookup(json, &groups.lookup);
+      } else {
+        return false;
+      }
+      return true;
+    });
+    return WithQdrantErrorPath((reader.*read)(&query));
+  }));
   if (groups.query.group_by.steps.empty()) return InvalidArgument("'group_by' is missing");
   groups.query.query = std::move(query.tree);
   groups.payload = std::move(query.payload);
@@ -394,50 +376,47 @@ StatusOr<ParsedGroups> ParseGroups(std::string_view body, const Limits& limits, 
 
 }  // namespace
 
-StatusOr<ParsedQuery> ParseQuery(std::string_view body, const Limits& limits) {
-  return ParseOne(body, limits, &QueryReader::ReadQuery);
+StatusOr<ParsedQuery> ParseQuery(std::string_view body) {
+  return ParseOne(body, &QueryReader::ReadQuery);
 }
 StatusOr<std::vector<ParsedQuery>> ParseQueryBatch(std::string_view body, const Limits& limits) {
   return ParseMany(body, limits, &QueryReader::ReadQuery);
 }
-StatusOr<ParsedQuery> ParseSearch(std::string_view body, const Limits& limits) {
-  return ParseOne(body, limits, &QueryReader::ReadSearch);
+StatusOr<ParsedQuery> ParseSearch(std::string_view body) {
+  return ParseOne(body, &QueryReader::ReadSearch);
 }
 StatusOr<std::vector<ParsedQuery>> ParseSearchBatch(std::string_view body, const Limits& limits) {
   return ParseMany(body, limits, &QueryReader::ReadSearch);
 }
-StatusOr<ParsedQuery> ParseRecommend(std::string_view body, const Limits& limits) {
-  return ParseOne(body, limits, &QueryReader::ReadRecommend);
+StatusOr<ParsedQuery> ParseRecommend(std::string_view body) {
+  return ParseOne(body, &QueryReader::ReadRecommend);
 }
 StatusOr<std::vector<ParsedQuery>> ParseRecommendBatch(std::string_view body,
                                                        const Limits& limits) {
   return ParseMany(body, limits, &QueryReader::ReadRecommend);
 }
-StatusOr<ParsedQuery> ParseDiscover(std::string_view body, const Limits& limits) {
-  return ParseOne(body, limits, &QueryReader::ReadDiscover);
+StatusOr<ParsedQuery> ParseDiscover(std::string_view body) {
+  return ParseOne(body, &QueryReader::ReadDiscover);
 }
 StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, const Limits& limits) {
   return ParseMany(body, limits, &QueryReader::ReadDiscover);
 }
 
-StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body, const Limits& limits) {
-  return ParseGroups(body, limits, &QueryReader::ReadQuery);
+StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body) {
+  return ParseGroups(body, &QueryReader::ReadQuery);
 }
-StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body, const Limits& limits) {
-  return ParseGroups(body, limits, &QueryReader::ReadSearch);
+StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body) {
+  return ParseGroups(body, &QueryReader::ReadSearch);
 }
-StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body, const Limits& limits) {
-  return ParseGroups(body, limits, &QueryReader::ReadRecommend);
+StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body) {
+  return ParseGroups(body, &QueryReader::ReadRecommend);
 }
 
-StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body, const Limits& limits) {
+StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body) {
   gateway::MatrixQuery matrix;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
-    if (key == "sample") {
-      return ReadUint32(json, 2, static_cast<uint32_t>(limits.batch_queries_max),
-                        &matrix.sample_count);
-    }
-    if (key == "limit") return ReadUint32(json, 1, limits.k_max - 1, &matrix.limit);
+    if (key == "sample") return ReadUint32(json, 2, UINT32_MAX, &matrix.sample_count);
+    if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &matrix.limit);
     if (key == "filter") return ReadFilter(json, &matrix.filter);
     if (key == "using") {
       return json->TryNull() ? OkStatus() : json->ReadString(&matrix.vector_name);

@@ -18,21 +18,18 @@ struct ParsedQuery {
   gateway::QueryTree tree;
   PayloadSelector payload;
   VectorSelector vectors;
-  // Whether the requested limit exceeded the maximum and was reduced. The request fails only if the
-  // results reach the reduced limit.
-  bool is_limit_clamped = false;
 };
 
 // …/points/query and …/points/query/batch.
-StatusOr<ParsedQuery> ParseQuery(std::string_view body, const Limits& limits);
+StatusOr<ParsedQuery> ParseQuery(std::string_view body);
 StatusOr<std::vector<ParsedQuery>> ParseQueryBatch(std::string_view body, const Limits& limits);
 
 // The legacy endpoints …/points/search, recommend and discover, and their batch forms.
-StatusOr<ParsedQuery> ParseSearch(std::string_view body, const Limits& limits);
+StatusOr<ParsedQuery> ParseSearch(std::string_view body);
 StatusOr<std::vector<ParsedQuery>> ParseSearchBatch(std::string_view body, const Limits& limits);
-StatusOr<ParsedQuery> ParseRecommend(std::string_view body, const Limits& limits);
+StatusOr<ParsedQuery> ParseRecommend(std::string_view body);
 StatusOr<std::vector<ParsedQuery>> ParseRecommendBatch(std::string_view body, const Limits& limits);
-StatusOr<ParsedQuery> ParseDiscover(std::string_view body, const Limits& limits);
+StatusOr<ParsedQuery> ParseDiscover(std::string_view body);
 StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, const Limits& limits);
 
 // A grouped query. `lookup`, if set, also fetches the points of another collection whose ids are
@@ -49,11 +46,11 @@ struct ParsedGroups {
   std::optional<Lookup> lookup;
 };
 // …/points/query/groups, …/points/search/groups, …/points/recommend/groups.
-StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body, const Limits& limits);
-StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body, const Limits& limits);
-StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body, const Limits& limits);
+StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body);
+StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body);
+StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body);
 
 // …/points/search/matrix/…: the nearest neighbors of each sampled point within the sample.
-StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body, const Limits& limits);
+StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body);
 
 }  // namespace vectron::api::rest

@@ -17,15 +17,9 @@ namespace {
 
 using Kind = JsonReader::Kind;
 
-Status ReadExamples(JsonReader* json, const Limits& limits,
-                    std::vector<gateway::VectorInput>* examples) {
+Status ReadExamples(JsonReader* json, std::vector<gateway::VectorInput>* examples) {
   if (json->TryNull()) return OkStatus();
-  return json->ReadArray([&]() -> Status {
-    if (examples->size() >= limits.batch_queries_max) {
-      return json->Error(fmt::format("more than {} examples", limits.batch_queries_max));
-    }
-    return ReadVectorInput(json, &examples->emplace_back());
-  });
+  return json->ReadArray([&] { return ReadVectorInput(json, &examples->emplace_back()); });
 }
 
 Status ReadStrategy(JsonReader* json, gateway::RecommendQuery* query) {
@@ -45,18 +39,18 @@ Status ReadStrategy(JsonReader* json, gateway::RecommendQuery* query) {
   return OkStatus();
 }
 
-Status ReadRecommend(JsonReader* json, const Limits& limits, gateway::RecommendQuery* query) {
+Status ReadRecommend(JsonReader* json, gateway::RecommendQuery* query) {
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     Status status;
-    return TryReadRecommend(json, key, limits, query, &status) ? status : json->UnknownField(key);
+    return TryReadRecommend(json, key, query, &status) ? status : json->UnknownField(key);
   }));
   return CheckExamples(*json, *query);
 }
 
-Status ReadDiscover(JsonReader* json, const Limits& limits, gateway::DiscoverQuery* query) {
+Status ReadDiscover(JsonReader* json, gateway::DiscoverQuery* query) {
   bool has_target = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
-    if (key == "context") return ReadContext(json, limits, &query->pairs);
+    if (key == "context") return ReadContext(json, &query->pairs);
     if (key != "target") return json->UnknownField(key);
     has_target = true;
     return ReadVectorInput(json, &query->target);
@@ -64,7 +58,7 @@ Status ReadDiscover(JsonReader* json, const Limits& limits, gateway::DiscoverQue
   return has_target ? OkStatus() : json->Error("'target' is missing");
 }
 
-Status ReadMmr(JsonReader* json, const Limits& limits, std::optional<gateway::Mmr>* mmr) {
+Status ReadMmr(JsonReader* json, std::optional<gateway::Mmr>* mmr) {
   if (json->TryNull()) return OkStatus();
   mmr->emplace();
   return json->ReadObject([&](std::string_view key) -> Status {
@@ -72,7 +66,7 @@ Status ReadMmr(JsonReader* json, const Limits& limits, std::optional<gateway::Mm
       return json->TryNull() ? OkStatus() : json->ReadFloat(&(*mmr)->diversity);
     }
     if (key != "candidates_limit") return json->UnknownField(key);
-    return ReadUint32(json, 0, limits.k_max, &(*mmr)->candidate_count);
+    return ReadUint32(json, 0, UINT32_MAX, &(*mmr)->candidate_count);
   });
 }
 
@@ -115,7 +109,7 @@ Status ReadFeedbackStrategy(JsonReader* json, gateway::FeedbackQuery* query) {
   });
 }
 
-Status ReadFeedback(JsonReader* json, const Limits& limits, gateway::FeedbackQuery* query) {
+Status ReadFeedback(JsonReader* json, gateway::FeedbackQuery* query) {
   bool has_target = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "strategy") return ReadFeedbackStrategy(json, query);
@@ -125,10 +119,8 @@ Status ReadFeedback(JsonReader* json, const Limits& limits, gateway::FeedbackQue
     }
     if (key != "feedback") return json->UnknownField(key);
     return json->ReadArray([&]() -> Status {
-      if (query->examples.size() >= limits.batch_queries_max) {
-        return json->Error(fmt::format("more than {} examples", limits.batch_queries_max));
-      }
       gateway::FeedbackQuery::Example& example = query->examples.emplace_back();
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(example)));
       return json->ReadObject([&](std::string_view member) -> Status {
         if (member == "example") return ReadVectorInput(json, &example.vector);
         if (member == "score") return json->ReadFloat(&example.score);
@@ -144,27 +136,24 @@ Status ReadFeedback(JsonReader* json, const Limits& limits, gateway::FeedbackQue
 // Parses the object form of "query", whose members determine the query type.
 class QueryObject {
  public:
-  QueryObject(JsonReader* json, const Limits& limits, gateway::QueryTree* tree)
-      : json_(json), limits_(limits), tree_(tree) {}
+  QueryObject(JsonReader* json, gateway::QueryTree* tree) : json_(json), tree_(tree) {}
 
   Status ReadMember(std::string_view key) {
     Status status;
     if (vector_.TryRead(json_, key, &status)) return status;
-    if (key == "mmr") return ReadMmr(json_, limits_, &mmr_);
+    if (key == "mmr") return ReadMmr(json_, &mmr_);
     if (key == "defaults") return ReadFormulaDefaults(json_, &defaults_);
     ++kind_count_;
     auto& query = tree_->query;
     if (key == "nearest")
       return ReadVectorInput(json_, &query.emplace<gateway::NearestQuery>().vector);
     if (key == "recommend") {
-      return ReadRecommend(json_, limits_, &query.emplace<gateway::RecommendQuery>());
+      return ReadRecommend(json_, &query.emplace<gateway::RecommendQuery>());
     }
-    if (key == "discover")
-      return ReadDiscover(json_, limits_, &query.emplace<gateway::DiscoverQuery>());
-    if (key == "context")
-      return ReadContext(json_, limits_, &query.emplace<gateway::ContextQuery>().pairs);
+    if (key == "discover") return ReadDiscover(json_, &query.emplace<gateway::DiscoverQuery>());
+    if (key == "context") return ReadContext(json_, &query.emplace<gateway::ContextQuery>().pairs);
     if (key == "relevance_feedback") {
-      return ReadFeedback(json_, limits_, &query.emplace<gateway::FeedbackQuery>());
+      return ReadFeedback(json_, &query.emplace<gateway::FeedbackQuery>());
     }
     if (key == "order_by") return ReadOrderBy(json_, &query.emplace<OrderBy>());
     if (key == "fusion") return ReadFusion(json_, &query.emplace<gateway::FusionQuery>());
@@ -201,7 +190,6 @@ class QueryObject {
 
  private:
   JsonReader* const json_;
-  const Limits& limits_;
   gateway::QueryTree* const tree_;
   int kind_count_ = 0;
   VectorObject vector_{Bm25Role::kQuery};
@@ -211,12 +199,12 @@ class QueryObject {
 
 }  // namespace
 
-bool TryReadRecommend(JsonReader* json, std::string_view key, const Limits& limits,
-                      gateway::RecommendQuery* query, Status* status) {
+bool TryReadRecommend(JsonReader* json, std::string_view key, gateway::RecommendQuery* query,
+                      Status* status) {
   if (key == "positive") {
-    *status = ReadExamples(json, limits, &query->positives);
+    *status = ReadExamples(json, &query->positives);
   } else if (key == "negative") {
-    *status = ReadExamples(json, limits, &query->negatives);
+    *status = ReadExamples(json, &query->negatives);
   } else if (key == "strategy") {
     *status = ReadStrategy(json, query);
   } else {
@@ -230,13 +218,9 @@ Status CheckExamples(const JsonReader& json, const gateway::RecommendQuery& quer
   return json.Invalid("expected at least one positive or negative example");
 }
 
-Status ReadContext(JsonReader* json, const Limits& limits,
-                   std::vector<gateway::ContextPair>* pairs) {
+Status ReadContext(JsonReader* json, std::vector<gateway::ContextPair>* pairs) {
   if (json->TryNull()) return OkStatus();
   const auto read_pair = [&]() -> Status {
-    if (pairs->size() >= limits.batch_queries_max / 2) {
-      return json->Error(fmt::format("more than {} pairs", limits.batch_queries_max / 2));
-    }
     gateway::ContextPair& pair = pairs->emplace_back();
     int count = 0;
     VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
@@ -250,11 +234,11 @@ Status ReadContext(JsonReader* json, const Limits& limits,
   return json->Peek() == Kind::kArray ? json->ReadArray(read_pair) : read_pair();
 }
 
-Status ReadQueryValue(JsonReader* json, const Limits& limits, gateway::QueryTree* tree) {
+Status ReadQueryValue(JsonReader* json, gateway::QueryTree* tree) {
   if (json->Peek() != Kind::kObject) {
     return ReadVectorInput(json, &tree->query.emplace<gateway::NearestQuery>().vector);
   }
-  QueryObject object(json, limits, tree);
+  QueryObject object(json, tree);
   VECTRON_RETURN_IF_ERROR(
       json->ReadObject([&](std::string_view key) { return object.ReadMember(key); }));
   return object.Finish();

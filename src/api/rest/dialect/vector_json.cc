@@ -8,6 +8,8 @@
 #include <tuple>
 #include <utility>
 
+#include "gateway/decode_budget.h"
+
 namespace vectron::api::rest {
 namespace {
 
@@ -79,10 +81,16 @@ StatusOr<QueryVector> VectorObject::Embed(JsonReader* json) const {
         "the only model is qdrant/bm25, which embeds text as a sparse vector; for other models, "
         "send the vector instead");
   }
+  const auto locate = [json](const Status& status) {
+    const Reason reason = ReasonOf(status);
+    if (reason == Reason::kLimitExceeded || reason == Reason::kOverloaded) return status;
+    return json->Error(std::string(status.message()));
+  };
   const StatusOr<Bm25Options> options = ParseBm25Options(options_);
-  if (!options.ok()) return json->Error(std::string(options.status().message()));
+  if (!options.ok()) return locate(options.status());
   StatusOr<Bm25Embedding> embedding = EmbedBm25(*text_, *options, role_);
-  if (!embedding.ok()) return json->Error(std::string(embedding.status().message()));
+  if (!embedding.ok()) return locate(embedding.status());
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedEmbedding(*text_, embedding->indices.size()));
   return QueryVector{std::move(embedding->values), std::move(embedding->indices)};
 }
 
@@ -96,6 +104,7 @@ StatusOr<QueryVector> ReadVectorObject(JsonReader* json, Bm25Role role) {
 }
 
 Status ReadVector(JsonReader* json, size_t expected_size, NamedVector* vector) {
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(*vector)));
   if (json->Peek() == JsonReader::Kind::kObject) {
     VECTRON_ASSIGN_OR_RETURN(QueryVector sparse, ReadVectorObject(json, Bm25Role::kDocument));
     vector->values = std::move(sparse.values);
@@ -114,7 +123,7 @@ Status ReadVectorsByName(JsonReader* json, size_t expected_size,
   return json->ReadObject([&](std::string_view name) -> Status {
     NamedVector& vector = vectors->emplace_back();
     vector.name = name;
-    return ReadVector(json, expected_size, &vector);
+    return ReadVector(json, vectors->size() == 1 ? expected_size : 0, &vector);
   });
 }
 

@@ -28,12 +28,6 @@ Status ReadUpdateMode(JsonReader* json, UpdateMode* mode) {
   return OkStatus();
 }
 
-Status CheckPointCount(size_t count, const Limits& limits) {
-  if (count <= limits.batch_points_max) return OkStatus();
-  return MakeError(Reason::kLimitExceeded,
-                   fmt::format("more than {} points in one request", limits.batch_points_max));
-}
-
 // Reads a payload: an object, or null for none.
 Status ReadPayload(JsonReader* json, std::string* payload) {
   if (json->TryNull()) return OkStatus();
@@ -77,10 +71,9 @@ Status ReadPoint(JsonReader* json, PointParts parts, size_t size_hint, Point* po
   return has_vector ? OkStatus() : json->Error("'vector' is missing");
 }
 
-Status ReadPointList(JsonReader* json, PointParts parts, const Limits& limits,
-                     std::vector<Point>* points) {
+Status ReadPointList(JsonReader* json, PointParts parts, std::vector<Point>* points) {
   return json->ReadArray([&]() -> Status {
-    VECTRON_RETURN_IF_ERROR(CheckPointCount(points->size() + 1, limits));
+    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(Point)));
     Point& point = points->emplace_back();
     return ReadPoint(json, parts, SizeHint(*points), &point);
   });
@@ -96,43 +89,43 @@ struct Batch {
   std::vector<std::vector<NamedVector>> vectors;
 };
 
-Status ReadColumn(JsonReader* json, std::string_view name, const Limits& limits,
-                  std::vector<NamedVector>* column) {
+Status ReadColumn(JsonReader* json, std::string_view name, std::vector<NamedVector>* column) {
   return json->ReadArray([&]() -> Status {
-    VECTRON_RETURN_IF_ERROR(CheckPointCount(column->size() + 1, limits));
     const size_t hint = column->empty() ? 0 : column->back().values.size();
     NamedVector& vector = column->emplace_back();
     vector.name = name;
+    // Each vector has a copy of the name, and is later moved into its point.
+    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(name.size() + sizeof(vector)));
     return ReadVector(json, hint, &vector);
   });
 }
 
-Status ReadBatchMember(JsonReader* json, std::string_view key, const Limits& limits, Batch* batch) {
-  if (key == "ids") return ReadPointIds(json, limits, &batch->ids);
+Status ReadBatchMember(JsonReader* json, std::string_view key, Batch* batch) {
+  if (key == "ids") return ReadPointIds(json, &batch->ids);
   if (key == "vectors") {
     batch->has_vectors = true;
     if (json->Peek() != JsonReader::Kind::kObject) {
-      return ReadColumn(json, "", limits, &batch->vectors.emplace_back());
+      return ReadColumn(json, "", &batch->vectors.emplace_back());
     }
     return json->ReadObject([&](std::string_view name) -> Status {
-      return ReadColumn(json, name, limits, &batch->vectors.emplace_back());
+      return ReadColumn(json, name, &batch->vectors.emplace_back());
     });
   }
   if (key == "payloads") {
     if (json->TryNull()) return OkStatus();
     batch->has_payloads = true;
     return json->ReadArray([&]() -> Status {
-      VECTRON_RETURN_IF_ERROR(CheckPointCount(batch->payloads.size() + 1, limits));
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(std::string)));
       return ReadPayload(json, &batch->payloads.emplace_back());
     });
   }
   return json->UnknownField(key);
 }
 
-Status ReadBatch(JsonReader* json, const Limits& limits, std::vector<Point>* points) {
+Status ReadBatch(JsonReader* json, std::vector<Point>* points) {
   Batch batch;
-  VECTRON_RETURN_IF_ERROR(json->ReadObject(
-      [&](std::string_view key) { return ReadBatchMember(json, key, limits, &batch); }));
+  VECTRON_RETURN_IF_ERROR(
+      json->ReadObject([&](std::string_view key) { return ReadBatchMember(json, key, &batch); }));
   const size_t count = batch.ids.size();
   if (!batch.has_vectors) return json->Error("'vectors' is missing");
   for (const std::vector<NamedVector>& column : batch.vectors) {
@@ -144,6 +137,7 @@ Status ReadBatch(JsonReader* json, const Limits& limits, std::vector<Point>* poi
   if (batch.has_payloads && batch.payloads.size() != count) {
     return json->Error(fmt::format("{} payloads for {} ids", batch.payloads.size(), count));
   }
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(count * sizeof(Point)));
   points->resize(count);
   for (size_t i = 0; i < count; ++i) {
     Point& point = (*points)[i];
@@ -159,7 +153,7 @@ Status ReadBatch(JsonReader* json, const Limits& limits, std::vector<Point>* poi
 // Parses the points that a request selects, either by id ("points") or by "filter".
 class PointSelection {
  public:
-  PointSelection(JsonReader* json, const Limits& limits) : json_(json), limits_(limits) {}
+  explicit PointSelection(JsonReader* json) : json_(json) {}
 
   // Reads the whole object, calling `visit`(key) for members that are not part of the selection.
   template <typename Visit>
@@ -167,7 +161,7 @@ class PointSelection {
     VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
       if (key == "points") {
         has_ids_ = !json_->TryNull();
-        return has_ids_ ? ReadPointIds(json_, limits_, &ids) : OkStatus();
+        return has_ids_ ? ReadPointIds(json_, &ids) : OkStatus();
       }
       if (key == "filter") {
         has_filter_ = !json_->TryNull();
@@ -188,7 +182,6 @@ class PointSelection {
 
  private:
   JsonReader* const json_;
-  const Limits& limits_;
   bool has_ids_ = false;
   bool has_filter_ = false;
 };
@@ -208,14 +201,13 @@ constexpr Operation kOperations[] = {
     {"delete_vectors", ReadDeleteVectors},
 };
 
-Status ReadOperation(JsonReader* json, const Limits& limits,
-                     std::vector<gateway::WriteRequest>* requests) {
+Status ReadOperation(JsonReader* json, std::vector<gateway::WriteRequest>* requests) {
   const size_t before = requests->size();
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (requests->size() > before) return json->Error("expected one operation per object");
     for (const Operation& operation : kOperations) {
       if (operation.name != key) continue;
-      VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, operation.read(json, limits));
+      VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, operation.read(json));
       requests->push_back(std::move(request));
       return OkStatus();
     }
@@ -226,15 +218,15 @@ Status ReadOperation(JsonReader* json, const Limits& limits,
 
 }  // namespace
 
-StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json, const Limits& limits) {
+StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json) {
   UpsertPoints op;
   bool has_points = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "points" || key == "batch") {
       if (has_points) return json->Error("'points' and 'batch' cannot be used together");
       has_points = true;
-      return key == "points" ? ReadPointList(json, PointParts::kAll, limits, &op.points)
-                             : ReadBatch(json, limits, &op.points);
+      return key == "points" ? ReadPointList(json, PointParts::kAll, &op.points)
+                             : ReadBatch(json, &op.points);
     }
     if (key == "shard_key") return ReadShardKey(json);
     if (key == "update_filter") return ReadFilter(json, &op.condition);
@@ -245,13 +237,13 @@ StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json, const Limits& limit
   return gateway::WriteRequest{std::move(op), {}};
 }
 
-StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json, const Limits& limits) {
+StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json) {
   UpdateVectors op;
   bool has_points = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "points") {
       has_points = true;
-      return ReadPointList(json, PointParts::kVectors, limits, &op.points);
+      return ReadPointList(json, PointParts::kVectors, &op.points);
     }
     if (key == "shard_key") return ReadShardKey(json);
     return key == "update_filter" ? ReadFilter(json, &op.condition) : json->UnknownField(key);
@@ -260,23 +252,23 @@ StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json, const Limits
   return gateway::WriteRequest{std::move(op), {}};
 }
 
-StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json, const Limits& limits) {
-  PointSelection points(json, limits);
+StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json) {
+  PointSelection points(json);
   VECTRON_RETURN_IF_ERROR(
       points.Read([&](std::string_view key) { return json->UnknownField(key); }));
   return gateway::WriteRequest{DeletePoints{std::move(points.ids)}, std::move(points.filter)};
 }
 
-StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json, const Limits& limits) {
-  PointSelection points(json, limits);
+StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json) {
+  PointSelection points(json);
   VECTRON_RETURN_IF_ERROR(
       points.Read([&](std::string_view key) { return json->UnknownField(key); }));
   return gateway::WriteRequest{ClearPayload{std::move(points.ids)}, std::move(points.filter)};
 }
 
-StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json, const Limits& limits) {
+StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json) {
   DeleteVectors op;
-  PointSelection points(json, limits);
+  PointSelection points(json);
   VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
     if (key != "vector" && key != "vectors") return json->UnknownField(key);
     return json->ReadArray([&]() -> Status {
@@ -289,9 +281,9 @@ StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json, const Limits
   return gateway::WriteRequest{std::move(op), std::move(points.filter)};
 }
 
-StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json, const Limits& limits) {
+StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json) {
   SetPayload op;
-  PointSelection points(json, limits);
+  PointSelection points(json);
   VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
     if (key == "payload") {
       if (json->Peek() != JsonReader::Kind::kObject) return json->Error("expected an object");
@@ -305,8 +297,8 @@ StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json, const Limits& l
   return gateway::WriteRequest{std::move(op), std::move(points.filter)};
 }
 
-StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json, const Limits& limits) {
-  VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, ReadSetPayload(json, limits));
+StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json) {
+  VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, ReadSetPayload(json));
   auto& set = std::get<SetPayload>(request.op);
   if (!set.at.steps.empty()) {
     return json->Unsupported(
@@ -316,10 +308,10 @@ StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json, const Lim
   return gateway::WriteRequest{std::move(op), std::move(request.filter)};
 }
 
-StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json, const Limits& limits) {
+StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json) {
   DeletePayloadKeys op;
   bool has_keys = false;
-  PointSelection points(json, limits);
+  PointSelection points(json);
   VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
     if (key != "keys") return json->UnknownField(key);
     has_keys = true;
@@ -334,12 +326,12 @@ StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json, const Limits
   return gateway::WriteRequest{std::move(op), std::move(points.filter)};
 }
 
-StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read,
-                                           const Limits& limits) {
-  VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
-  JsonReader json(body);
-  VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, read(&json, limits));
-  VECTRON_RETURN_IF_ERROR(json.Finish());
+StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read) {
+  StatusOr<gateway::WriteRequest> request;
+  VECTRON_RETURN_IF_ERROR(ReadJson(body, [&](JsonReader* json) {
+    request = read(json);
+    return request.status();
+  }));
   return request;
 }
 
@@ -356,7 +348,7 @@ StatusOr<std::vector<gateway::WriteRequest>> ParseOperations(std::string_view bo
             Reason::kLimitExceeded,
             fmt::format("more than {} operations in one request", limits.batch_queries_max));
       }
-      return ReadOperation(json, limits, &requests);
+      return ReadOperation(json, &requests);
     });
   }));
   if (!has_operations) return InvalidArgument("'operations' is missing");

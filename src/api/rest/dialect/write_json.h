@@ -16,27 +16,26 @@
 namespace vectron::api::rest {
 
 // Parses one write from the next JSON object.
-using WriteParser = StatusOr<gateway::WriteRequest> (*)(JsonReader* json, const Limits& limits);
+using WriteParser = StatusOr<gateway::WriteRequest> (*)(JsonReader* json);
 
 // {"points":[{"id","vector","payload"} ...]} or {"batch":{"ids","vectors","payloads"}}, with
 // "update_mode" and "update_filter".
-StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json, const Limits& limits);
+StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json);
 // {"points":[{"id","vector"} ...]}, with "update_filter".
-StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json, const Limits& limits);
+StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json);
 // This and the following writes select their points with {"points":[ids]} or {"filter":...}.
-StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json, const Limits& limits);
+StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json);
 // Also reads "vector":[names].
-StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json, const Limits& limits);
+StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json);
 // Also reads "payload":{...}. The optional "key":"a.b" is the path at which to set it.
-StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json, const Limits& limits);
-StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json, const Limits& limits);
+StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json);
+StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json);
 // Also reads "keys":["a","b.c" ...].
-StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json, const Limits& limits);
-StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json, const Limits& limits);
+StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json);
+StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json);
 
 // Parses a body that contains a single write.
-StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read,
-                                           const Limits& limits);
+StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read);
 // Parses {"operations":[{"upsert":{...}},{"delete":{...}} ...]}. Each operation has the same format
 // as the body of its own route.
 StatusOr<std::vector<gateway::WriteRequest>> ParseOperations(std::string_view body,

@@ -314,7 +314,7 @@ Record FakeGateway::MakeRecord(const Collection& collection, const Point& point,
 StatusOr<std::vector<ScoredRecord>> FakeGateway::SearchOne(const Collection& collection,
                                                            const SearchQuery& query,
                                                            const Select& select) {
-  VECTRON_RETURN_IF_ERROR(ValidateSearch(collection.info.config, query, Limits{}));
+  VECTRON_RETURN_IF_ERROR(ValidateSearch(collection.info.config, query));
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config,
                            FindVectorConfig(collection.info.config, query.vector_name));
   VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, ParseFilter(query.filter));
@@ -450,7 +450,7 @@ void FakeGateway::QueryGroups(std::string collection, gateway::GroupQuery query,
 
 void FakeGateway::QueryMatrix(std::string collection, gateway::MatrixQuery query,
                               gateway::RequestOptions options, Callback<gateway::Matrix> done) {
-  gateway::RunMatrix(this, collection, query, std::move(options), std::move(done));
+  gateway::RunMatrix(this, Limits{}, collection, query, std::move(options), std::move(done));
 }
 
 void FakeGateway::ClusterStatus(Deadline, Callback<cluster::ClusterStatus> done) {

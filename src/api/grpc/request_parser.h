@@ -1,0 +1,24 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+
+namespace google::protobuf {
+class Message;
+}
+
+namespace vectron::api {
+
+// Parses a client's message within this thread's DecodeScope (gateway/decode_budget.h). Two bytes
+// on the wire can become a submessage of hundreds, so an estimate of the parsed size is charged
+// before anything is allocated. Errors: INVALID_ARGUMENT for malformed bytes, and those of
+// ChargeDecoded.
+Status ParseRequest(std::string_view bytes, google::protobuf::Message* request);
+
+// Returns the top-level string field `number` of a message without parsing the rest, or "" if it is
+// absent or the request was abandoned.
+std::string FindStringField(std::string_view bytes, int number);
+
+}  // namespace vectron::api

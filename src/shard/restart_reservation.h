@@ -1,0 +1,42 @@
+#pragma once
+
+#include <cstdint>
+
+#include "base/memory_limit.h"
+#include "base/mutex.h"
+
+namespace vectron::shard {
+
+// Keeps writes from taking memory that a shard's index has freed but would need again after a crash
+// (ADR 53). A restart loads the last checkpoint and replays the log, so the index returns to the
+// largest size that it has had since that checkpoint. Thread-safe.
+class RestartReservation {
+ public:
+  // `memory` must outlive this object. Null means unlimited.
+  explicit RestartReservation(MemoryLimit* memory) : memory_(memory) {}
+  ~RestartReservation();
+  RestartReservation(const RestartReservation&) = delete;
+  RestartReservation& operator=(const RestartReservation&) = delete;
+
+  // Records the current size of the index.
+  void Observe(uint64_t index_bytes);
+  // Call when a checkpoint takes its cut of the index, and when that checkpoint is durable.
+  void BeginCheckpoint(uint64_t index_bytes);
+  void EndCheckpoint();
+
+  // Whether writes are being rejected, and a checkpoint would release enough to be worth its cost.
+  bool NeedsCheckpoint() const;
+
+ private:
+  void Update() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  MemoryLimit* const memory_;
+  mutable Mutex mutex_;
+  // Invariant: index_bytes_ <= peak_since_cut_bytes_ <= peak_bytes_.
+  uint64_t index_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint64_t peak_since_cut_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint64_t peak_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // Since the cut of the durable checkpoint.
+  uint64_t reserved_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace vectron::shard

@@ -1,0 +1,95 @@
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <numeric>
+
+#include "base/budget.h"
+#include "shard/testing/shard_fixture.h"
+
+namespace vectron::shard {
+namespace {
+
+class ShardMemoryTest : public ShardFixture {
+ protected:
+  static constexpr uint64_t kLimitBytes = 64 << 20;
+
+  ShardMemoryTest() {
+    options_.description.vectors[0].dimension = 1024;
+    options_.description.vectors[0].hnsw.m = 4;
+    options_.description.vectors[0].hnsw.ef_construction = 8;
+    ShardEnvironment environment = Environment();
+    environment.memory = &memory_;
+    shard_ = Shard::Open(options_, environment).value();
+  }
+  ~ShardMemoryTest() override { Kill(); }  // The shard uses memory_.
+
+  // Stores points with ids from 0 and vectors of 4 KiB.
+  std::vector<PointId> StoreDense(uint64_t count) {
+    Random random(1);
+    std::vector<PointId> ids;
+    std::vector<Point> points;
+    for (uint64_t id = 0; id < count; ++id) {
+      std::vector<float> values(1024);
+      for (float& value : values) value = static_cast<float>(random.Uniform());
+      ids.emplace_back(id);
+      points.push_back({PointId(id), {{"", std::move(values)}}, ""});
+    }
+    EXPECT_TRUE(Upsert(std::move(points)).ok());
+    return ids;
+  }
+
+  std::atomic<uint64_t> used_bytes_{0};
+  MemoryLimit memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
+};
+
+TEST_F(ShardMemoryTest, MemoryOfDeletedVectorsIsKeptForARestartUntilACheckpoint) {
+  const std::vector<PointId> ids = StoreDense(600);
+  LinkAll();
+  const uint64_t peak_bytes = shard_->Stats().index_bytes;
+  ASSERT_TRUE(Write(DeletePoints{ids}).ok());
+  const Deadline deadline = SystemClock().Now() + std::chrono::seconds(30);
+  const auto is_late = [&] { return SystemClock().Now() > deadline; };
+  while (shard_->Stats().index_bytes + (1 << 20) > peak_bytes) {
+    ASSERT_FALSE(is_late());
+    shard_->DoIndexWork(64);
+  }
+  used_bytes_ = memory_.full_bytes() - (512 << 10);
+  EXPECT_EQ(ReasonOf(memory_.CheckGrowth(1)), Reason::kMemoryFull);
+  while (!memory_.CheckGrowth(1).ok()) {
+    ASSERT_FALSE(is_late());
+    shard_->Tick();
+    SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
+  }
+}
+
+TEST_F(ShardMemoryTest, ACommittedWriteIsNotAppliedWhileItsNewSparseTermsDoNotFit) {
+  std::vector<uint32_t> indices(20'000);
+  std::iota(indices.begin(), indices.end(), 0u);
+  const NamedVector words{"words", std::vector<float>(indices.size(), 1), indices};
+  used_bytes_ = kLimitBytes - (1 << 20);
+  EXPECT_EQ(ReasonOf(Upsert({Point{PointId(1), {words}, ""}}).status()), Reason::kMemoryFull);
+  EXPECT_EQ(shard_->Stats().point_count, 0u);
+  used_bytes_ = 0;
+  ASSERT_TRUE(ApplyLog(1, 1).ok());
+  // The same terms need little memory the second time.
+  used_bytes_ = kLimitBytes - (1 << 20);
+  EXPECT_TRUE(Upsert({Point{PointId(2), {words}, ""}}).ok());
+  EXPECT_EQ(shard_->Stats().point_count, 2u);
+}
+
+TEST_F(ShardMemoryTest, ASearchIsChargedForTheHitsThatItCanFind) {
+  StoreDense(100);
+  for (const uint32_t offset : {0u, 50u, UINT32_MAX - 1}) {
+    const SearchQuery query{
+        .vector = std::vector<float>(1024, 1), .k = UINT32_MAX, .offset = offset};
+    const auto search_with = [&](size_t memory_bytes_max) {
+      Budget budget({.memory_bytes_max = memory_bytes_max});
+      return RunWithBudget(&budget, [&] { return shard_->Search(query, {}); });
+    };
+    EXPECT_EQ(search_with(100'000).value().size(), 100u);
+    EXPECT_EQ(ReasonOf(search_with(1'000).status()), Reason::kLimitExceeded);
+  }
+}
+
+}  // namespace
+}  // namespace vectron::shard
