@@ -9,7 +9,6 @@ vectron_library(vectron_api_grpc
     grpc_write.cc
     payload_projection.cc
     request_parser.cc
-    search_response.cc
   DEPS vectron_gateway vectron_net vectron_proto_v1)
 
 # ThreadSanitizer changes the layout of protobuf's map fields, which crashes the distribution's
@@ -22,6 +21,6 @@ if(NOT VECTRON_SANITIZE MATCHES "thread")
       grpc_query_test.cc
       grpc_service_test.cc
       request_parser_test.cc
-      search_response_test.cc
+      grpc_response_test.cc
     DEPS vectron_api_grpc vectron_gateway_testing vectron_proto_status)
 endif()

@@ -19,7 +19,6 @@ StatusOr<OrderBy> ToOrderBy(const ::vectron::v1::OrderBy& order);
 StatusOr<AggregationQuery> ToFacetQuery(const ::vectron::v1::FacetRequest& request);
 
 void FillFacets(const gateway::AggregationReport& report, ::vectron::v1::FacetResponse* out);
-// Unlike EncodeSearchResponse, this supports every field of the report.
 void FillSearchResponse(gateway::SearchReport report, ::vectron::v1::SearchResponse* out);
 void FillMatrix(gateway::Matrix matrix, ::vectron::v1::DistanceMatrixResponse* out);
 void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& looked_up,

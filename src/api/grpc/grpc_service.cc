@@ -12,7 +12,6 @@
 #include "api/grpc/grpc_write.h"
 #include "api/grpc/payload_projection.h"
 #include "api/grpc/request_parser.h"
-#include "api/grpc/search_response.h"
 #include "gateway/catalog_snapshot.h"
 #include "gateway/cluster_change.h"
 #include "gateway/decode_budget.h"
@@ -195,11 +194,7 @@ class GrpcService final : public net::Service {
     const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
     if (!projection.ok()) return FinishWithError(call, projection.status());
     gateway_.Search(call->request().collection(), *std::move(queries), projection->select(),
-                    std::move(options),
-                    WithProjection<gateway::SearchReport>(
-                        call, *projection, [call](const gateway::SearchReport& report) {
-                          call->FinishWith(EncodeSearchResponse(report));
-                        }));
+                    std::move(options), MakeSearchCallback(call, *projection));
   }
 
   void QueryPoints(QueryCall* call) {
@@ -222,12 +217,7 @@ class GrpcService final : public net::Service {
     const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
     if (!projection.ok()) return FinishWithError(call, projection.status());
     gateway_.Query(call->request().collection(), std::move(queries), projection->select(),
-                   std::move(options),
-                   WithProjection<gateway::SearchReport>(
-                       call, *projection, [call](gateway::SearchReport report) {
-                         FillSearchResponse(std::move(report), call->response());
-                         call->Finish(grpc::Status::OK);
-                       }));
+                   std::move(options), MakeSearchCallback(call, *projection));
   }
 
   void QueryGroups(GroupsCall* call) {
@@ -513,6 +503,16 @@ class GrpcService final : public net::Service {
       if (!status.ok()) return FinishWithError(call, status);
       then(*std::move(report));
     };
+  }
+
+  template <typename CallType>
+  static Callback<gateway::SearchReport> MakeSearchCallback(CallType* call,
+                                                            const PayloadProjection& projection) {
+    return WithProjection<gateway::SearchReport>(
+        call, projection, [call](gateway::SearchReport report) {
+          FillSearchResponse(std::move(report), call->response());
+          call->Finish(grpc::Status::OK);
+        });
   }
 
   // Returns the ids in request order. Requires that ToWrite has accepted the request.

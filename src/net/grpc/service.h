@@ -73,10 +73,8 @@ class UnaryCall final : public CallHandler {
     std::string bytes;
     const grpc::Status encoded = Encode(*response(), &bytes);
     if (!encoded.ok()) return call_->Finish(encoded);
-    FinishWith(std::move(bytes));
+    call_->WriteAndFinish(std::move(bytes));
   }
-  // Like Finish, but sends an already serialized Response.
-  void FinishWith(std::string response) { call_->WriteAndFinish(std::move(response)); }
 
   void OnStart(ServerCall* call) override {
     call_ = call;

@@ -1,14 +1,10 @@
-#include "api/grpc/search_response.h"
-
 #include <gtest/gtest.h>
 
 #include <limits>
 #include <random>
 
+#include "api/grpc/grpc_query.h"
 #include "vectron/v1/vectron.pb.h"
-
-// Encodes `report` and parses it with protobuf. Also checks that protobuf serializes the message to
-// the same bytes.
 
 namespace vectron::api {
 namespace {
@@ -16,10 +12,10 @@ namespace {
 namespace v1 = ::vectron::v1;
 
 v1::SearchResponse Decoded(const gateway::SearchReport& report) {
-  const std::string encoded = EncodeSearchResponse(report);
+  v1::SearchResponse sent;
+  FillSearchResponse(report, &sent);
   v1::SearchResponse message;
-  EXPECT_TRUE(message.ParseFromString(encoded));
-  EXPECT_EQ(message.SerializeAsString(), encoded);
+  EXPECT_TRUE(message.ParseFromString(sent.SerializeAsString()));
   return message;
 }
 
@@ -51,13 +47,13 @@ void ExpectSame(const ScoredRecord& hit, const v1::ScoredRecord& message) {
   EXPECT_EQ(vectors, record.vectors);
 }
 
-TEST(EncodeSearchResponse, EmptyReportHasToken) {
+TEST(FillSearchResponseTest, EmptyReportHasToken) {
   const v1::SearchResponse message = Decoded({});
   EXPECT_TRUE(message.has_token());
   EXPECT_EQ(message.results_size(), 0);
 }
 
-TEST(EncodeSearchResponse, QueryWithoutHitsHasEmptyResult) {
+TEST(FillSearchResponseTest, QueryWithoutHitsHasEmptyResult) {
   gateway::SearchReport report;
   report.results = {{}, {Hit(PointId(7), 1)}, {}};
   const v1::SearchResponse message = Decoded(report);
@@ -66,7 +62,7 @@ TEST(EncodeSearchResponse, QueryWithoutHitsHasEmptyResult) {
   EXPECT_EQ(message.results(1).points_size(), 1);
 }
 
-TEST(EncodeSearchResponse, EncodesIdZero) {
+TEST(FillSearchResponseTest, EncodesIdZero) {
   gateway::SearchReport report;
   report.results = {{Hit(PointId(0), 0)}};
   const v1::SearchResponse message = Decoded(report);
@@ -74,7 +70,7 @@ TEST(EncodeSearchResponse, EncodesIdZero) {
   EXPECT_EQ(message.results(0).points(0).id().id_case(), v1::PointId::kNumber);
 }
 
-TEST(EncodeSearchResponse, EncodesMissingShardsAndToken) {
+TEST(FillSearchResponseTest, EncodesMissingShardsAndToken) {
   gateway::SearchReport report;
   report.missing_shards = {ShardId(3), ShardId(0), ShardId(std::numeric_limits<uint64_t>::max())};
   report.token.seen = {{ShardId(1), LogIndex(0)}, {ShardId(300), LogIndex(1ull << 40)}};
@@ -87,7 +83,7 @@ TEST(EncodeSearchResponse, EncodesMissingShardsAndToken) {
   EXPECT_EQ(message.token().shards(1).log_index(), 1ull << 40);
 }
 
-TEST(EncodeSearchResponse, RandomRecordsRoundTrip) {
+TEST(FillSearchResponseTest, RandomRecordsRoundTrip) {
   std::mt19937_64 random(7);
   // Generates numbers of every magnitude, including 0.
   const auto number = [&] { return random() >> (random() % 65 % 64) & (random() % 8 ? ~0ull : 0); };
