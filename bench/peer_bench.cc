@@ -190,8 +190,9 @@ int Run(int argc, char** argv) {
   const auto channel = *(*channels)->To(address);
   const auto deadline = [] { return SystemClock().Now() + std::chrono::seconds(10); };
 
-  const cluster::SharedQueries queries(
-      {SearchQuery{.vector = std::vector<float>(dimension, 0.5f), .k = 10, .ef = 64}});
+  SearchQuery query{.vector = std::vector<float>(dimension, 0.5f), .k = 10};
+  query.params.set_ef(64);
+  const cluster::SharedQueries queries({query});
   UpsertPoints points;
   for (uint64_t i = 0; i < 100; ++i) {
     points.points.push_back({PointId(i), {{"", std::vector<float>(dimension, 0.5f)}}, ""});

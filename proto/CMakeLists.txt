@@ -55,6 +55,8 @@ endfunction()
 
 # The google.rpc error model, sent in the grpc-status-details-bin trailer.
 vectron_proto(vectron_proto_status PROTOS google/rpc/error_details.proto COLD)
+# The parts of a request that all layers share.
+vectron_proto(vectron_proto_model PROTOS vectron/model/search.proto)
 # The public API.
 vectron_proto(vectron_proto_v1 GRPC PROTOS vectron/v1/vectron.proto)
 # Internal messages that nodes persist and exchange.

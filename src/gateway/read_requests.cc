@@ -315,7 +315,7 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
     if (!part->outcome.ok()) continue;
     std::vector<SearchExplanation>& explanations = part->outcome->explanations;
     for (size_t i = 0; i < explanations.size() && i < queries_.size(); ++i) {
-      if (!queries_[i].explain) continue;
+      if (!queries_[i].params.explain()) continue;
       report->explanations.push_back({i, part->shard->id, std::move(explanations[i])});
     }
   }

@@ -248,7 +248,7 @@ Status StrictModeCheck::Searches(const std::vector<SearchQuery>& queries) const 
   VECTRON_RETURN_IF_ERROR(AtMost(mode_.search_max_batchsize, queries.size(), "search batch size"));
   for (const SearchQuery& query : queries) {
     VECTRON_RETURN_IF_ERROR(Limit(query.k - query.offset));
-    VECTRON_RETURN_IF_ERROR(Params(query.ef, query.exact));
+    VECTRON_RETURN_IF_ERROR(Params(query.params.ef(), query.params.exact()));
     VECTRON_RETURN_IF_ERROR(Retrieval(query.filter));
   }
   return OkStatus();
@@ -262,7 +262,7 @@ Status StrictModeCheck::Queries(const std::vector<QueryTree>& queries) const {
 
 Status StrictModeCheck::Tree(const QueryTree& tree) const {
   VECTRON_RETURN_IF_ERROR(Limit(tree.limit));
-  VECTRON_RETURN_IF_ERROR(Params(tree.ef, tree.exact));
+  VECTRON_RETURN_IF_ERROR(Params(tree.params.ef(), tree.params.exact()));
   VECTRON_RETURN_IF_ERROR(Retrieval(tree.filter));
   VECTRON_RETURN_IF_ERROR(Retrieval(tree.idf_corpus));
   if (const auto* formula = std::get_if<FormulaQuery>(&tree.query)) {

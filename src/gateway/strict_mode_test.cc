@@ -24,7 +24,10 @@ class StrictModeTest : public testing::Test {
 
 TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClients) {
   const auto search = [](const StrictModeCheck& strict) {
-    return strict.Searches({{.k = 15, .ef = 9, .exact = true, .offset = 10}});
+    SearchQuery query{.k = 15, .offset = 10};
+    query.params.set_ef(9);
+    query.params.set_exact(true);
+    return strict.Searches({query});
   };
   EXPECT_EQ(CheckMessage(search), "");
   SetMode(R"({"max_query_limit":4})");

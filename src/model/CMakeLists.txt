@@ -20,7 +20,7 @@ vectron_library(vectron_model
     text/text_analyzer.cc
     text/unicode.cc
     validation.cc
-  DEPS vectron_base vectron_icu vectron_stemmer)
+  DEPS vectron_base vectron_proto_model vectron_icu vectron_stemmer)
 
 vectron_test(model_test
   SOURCES

@@ -9,6 +9,7 @@
 #include "base/ids.h"
 #include "model/payload/path.h"
 #include "model/point.h"
+#include "vectron/model/search.pb.h"
 
 // Shard read and write operations, as plain value types. The gateway builds them, the worker
 // validates them again, and the shard executes them.
@@ -150,10 +151,7 @@ struct SearchQuery {
   std::string vector_name;  // Empty for the default vector.
   std::vector<float> vector;
   uint32_t k = 10;
-  uint32_t ef = 0;  // 0 uses the collection's ef_search.
-  bool exact = false;
-  // Excludes hits with a worse score. An upper bound for distances, a lower bound for similarities.
-  std::optional<float> score_threshold;
+  model::SearchParams params = {};
   // Pagination cursor: the score and id of the last hit of an earlier identical search. Results
   // continue after that hit. Ties are ordered by id, so equal scores cause neither duplicates nor
   // gaps.
@@ -171,7 +169,6 @@ struct SearchQuery {
   std::vector<uint32_t> indices = {};  // Indices of `vector`, if it is sparse.
   // If set, points are scored against these examples instead of only against `vector`.
   std::optional<ExampleScoring> examples = {};
-  bool explain = false;  // Requests a SearchExplanation in the response.
 };
 
 // Describes how a shard executed a search.
@@ -244,7 +241,7 @@ struct ScrollQuery {
   std::optional<uint64_t> sample_seed = {};
   // If not empty, returns only the ids of the stored id set with this name, instead of points.
   std::string id_set = {};
-  bool explain = false;  // See SearchQuery::explain.
+  bool explain = false;  // Requests a SearchExplanation in the response.
 };
 
 struct ScrollPage {

@@ -355,7 +355,7 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query) 
   }
   if (!status.ok()) return Annotate(status, VectorLabel(query.vector_name));
   if (query.k == 0) return InvalidArgument("k is 0, it must be at least 1");
-  if (query.score_threshold.has_value() && !std::isfinite(*query.score_threshold)) {
+  if (query.params.has_score_threshold() && !std::isfinite(query.params.score_threshold())) {
     return InvalidArgument("score_threshold is not a finite number");
   }
   VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());

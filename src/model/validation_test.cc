@@ -227,6 +227,12 @@ TEST(ValidationTest, ChecksSearches) {
   const auto search = [&](const SearchQuery& query) {
     return MessageOf(ValidateSearch(config, query));
   };
+  const auto params = [](uint32_t ef, float score_threshold) {
+    model::SearchParams result;
+    result.set_ef(ef);
+    result.set_score_threshold(score_threshold);
+    return result;
+  };
   EXPECT_EQ(search({.vector = {1, 0}}), "");
   EXPECT_EQ(search({.vector = {1}}), "vector: dimension 1, expected 2");
   EXPECT_EQ(search({.vector = {1, kNaN}}), "vector: component 1 is NaN");
@@ -234,15 +240,14 @@ TEST(ValidationTest, ChecksSearches) {
   EXPECT_EQ(search({.vector_name = "x", .vector = {1, 0}}),
             "collection 'c' has no vector 'x', it has ''");
   EXPECT_EQ(search({.vector = {1, 0}, .k = 0}), "k is 0, it must be at least 1");
-  EXPECT_THAT(search({.vector = {1, 0}, .score_threshold = kNaN}), HasSubstr("score_threshold"));
+  EXPECT_THAT(search({.vector = {1, 0}, .params = params(0, kNaN)}), HasSubstr("score_threshold"));
   EXPECT_EQ(search({.vector = {1, 0}, .after = SearchQuery::Hit{.score = kNaN}}),
             "after: the score is not finite");
   EXPECT_THAT(search({.vector = {1, 0}, .after = SearchQuery::Hit{.id = PointId("")}}),
               HasSubstr("after: "));
   EXPECT_EQ(search({.vector = {1, 0}, .after = SearchQuery::Hit{}, .offset = 1}),
             "offset and after cannot be combined");
-  EXPECT_EQ(search({.vector = {1, 0}, .k = UINT32_MAX, .ef = UINT32_MAX, .score_threshold = 0.5f}),
-            "");
+  EXPECT_EQ(search({.vector = {1, 0}, .k = UINT32_MAX, .params = params(UINT32_MAX, 0.5f)}), "");
 }
 
 TEST(ValidationTest, ChecksSelectedVectorNames) {

@@ -90,7 +90,7 @@ TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
       SearchQuery query;
       query.vector.assign(config.dimension, 0.5f);
       query.k = kCount;
-      query.exact = true;
+      query.params.set_exact(true);
       query.filter = R"({"must":[{"key":"n","range":{"lt":)" + bound + "}}]}";
       const auto hits = shard_->Search(query, {}).value();
       for (const ScoredRecord& hit : hits) ids.push_back(hit.record.id);

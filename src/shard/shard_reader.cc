@@ -45,8 +45,8 @@ Metric OrderOf(const SearchQuery& query, const VectorConfig& config) {
 
 // Returns true if a hit passes the query's score threshold and pagination cursor.
 bool IsWithinBounds(const SearchQuery& query, Metric metric, float score, const PointId& id) {
-  if (query.score_threshold.has_value() &&
-      !PassesThreshold(metric, score, *query.score_threshold)) {
+  if (query.params.has_score_threshold() &&
+      !PassesThreshold(metric, score, query.params.score_threshold())) {
     return false;
   }
   if (!query.after.has_value()) return true;
@@ -61,7 +61,7 @@ bool IsBetter(Metric metric, const ScoredRecord& a, const ScoredRecord& b) {
 
 // `default_ef` is ReadLimits::ef.
 uint32_t BaseEf(const SearchQuery& query, uint32_t default_ef, const VectorConfig& config) {
-  if (query.ef != 0) return query.ef;
+  if (query.params.ef() != 0) return query.params.ef();
   return default_ef != 0 ? default_ef : config.hnsw.ef_search;
 }
 
@@ -134,7 +134,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   const uint32_t k = WantedHits(query);
   index::SearchOptions options;
   options.ef = EffectiveEf(query, limits.ef, config);
-  options.exact = query.exact;
+  options.exact = query.params.exact();
 
   // A hit may be deleted or updated before its payload is read, and another point may then belong
   // in the result. In that case the search is retried with extra hits. Dropping some of them is
@@ -179,7 +179,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     const auto comes_before = [&](const auto& a, const auto& b) {
       return a.score != b.score ? IsBetterScore(metric, a.score, b.score) : a.id < b.id;
     };
-    const bool is_later_page = !query.exact && query.offset > 0 && query.offset < k;
+    const bool is_later_page = !query.params.exact() && query.offset > 0 && query.offset < k;
     const index::FirstPage page{k - query.offset, BaseEf(query, limits.ef, config)};
     VECTRON_ASSIGN_OR_RETURN(auto neighbors, is_later_page ? index::SearchAfterFirstPage(
                                                                  page, options, find, comes_before)
@@ -205,8 +205,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     std::vector<ScoredRecord> results;
     results.reserve(neighbors.size());
     for (PointIndex::Neighbor& neighbor : neighbors) {
-      if (query.score_threshold.has_value() &&
-          !PassesThreshold(metric, neighbor.score, *query.score_threshold)) {
+      if (query.params.has_score_threshold() &&
+          !PassesThreshold(metric, neighbor.score, query.params.score_threshold())) {
         is_exhausted = true;  // all remaining hits are worse
         break;
       }

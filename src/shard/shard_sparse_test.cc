@@ -53,7 +53,7 @@ TEST_F(ShardSparseTest, RanksByDotProductAndOmitsDisjointVectors) {
   query.after = SearchQuery::Hit{3, PointId(uint64_t{1})};
   EXPECT_EQ(Search(query), (Found{{6, 3}, {4, -2}}));
   query.after.reset();
-  query.score_threshold = 4.0f;
+  query.params.set_score_threshold(4.0f);
   EXPECT_EQ(Search(query), (Found{{2, 6}}));
   EXPECT_TRUE(Search(QueryFor({}, {})).empty());
 }

@@ -100,10 +100,10 @@ TEST_F(ShardTest, ScoresFollowMetricAndTiesBreakById) {
   EXPECT_NEAR(similar[1].score, std::sqrt(0.5), 1e-5);
   EXPECT_NEAR(similar[2].score, 0, 1e-5);
 
-  cosine.score_threshold = 0.5f;
+  cosine.params.set_score_threshold(0.5f);
   EXPECT_THAT(Ids(*Search(cosine)), ElementsAre(5, 9));
   SearchQuery near = Near(0);
-  near.score_threshold = 2;
+  near.params.set_score_threshold(2);
   EXPECT_THAT(Ids(*Search(near)), ElementsAre(9));
 }
 
@@ -120,7 +120,7 @@ TEST_F(ShardTest, TiesReturnLowestIdsForAnyLimit) {
   for (const bool exact : {false, true}) {
     for (const uint32_t k : {1u, 2u, 12u, 13u, 100u, 599u}) {
       SearchQuery query = Near(4.5f, k + 1);
-      query.exact = exact;
+      query.params.set_exact(exact);
       const auto results = Search(query);
       ASSERT_TRUE(results.ok()) << results.status();
       std::vector<uint64_t> expected = {1000};
@@ -178,7 +178,7 @@ TEST_F(ShardTest, SearchPaginatesAfterCursor) {
     }
   }
   EXPECT_EQ(shown, expected);
-  query.score_threshold = 1;
+  query.params.set_score_threshold(1);
   query.after = {.score = 1, .id = PointId(uint64_t{50})};
   // 52 and 62 were deleted above.
   EXPECT_THAT(Ids(*Search(query)), ElementsAre(53, 55, 56, 58, 59, 61, 64));
@@ -462,7 +462,7 @@ TEST_F(ShardTest, SearchByExamplesSupportsPagingAndFilter) {
   query.examples = {.kind = ExampleScoring::Kind::kSumScores, .positives = {}, .negatives = {}};
   query.examples->positives.push_back({Default(12).values});
   query.examples->negatives.push_back({Default(2).values});
-  query.explain = true;
+  query.params.set_explain(true);
   SearchExplanation explanation;
   // (x - 2)^2 - (x - 12)^2 = 20 x - 140.
   auto found = shard_->Search(query, {.payload = true}, {}, &explanation);
@@ -480,7 +480,7 @@ TEST_F(ShardTest, SearchByExamplesSupportsPagingAndFilter) {
   found = Search(query);
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_THAT(Ids(*found), ElementsAre(13, 11, 9));
-  query.score_threshold = 50.0f;
+  query.params.set_score_threshold(50.0f);
   EXPECT_THAT(Ids(*Search(query)), ElementsAre(13, 11));
 }
 

@@ -98,7 +98,7 @@ constexpr uint64_t kSmallReadWork = 8'000'000;
 // may have changed since the shard was created.
 uint32_t EfOf(const CollectionConfig& collection, const cluster::SearchRequest& request,
               const SearchQuery& query) {
-  if (query.ef != 0) return query.ef;
+  if (query.params.ef() != 0) return query.params.ef();
   const auto vector = FindVectorConfig(collection, query.vector_name);
   if (!vector.ok()) return 0;
   const auto number = static_cast<size_t>(*vector - collection.vectors.data());
@@ -108,11 +108,11 @@ uint32_t EfOf(const CollectionConfig& collection, const cluster::SearchRequest& 
 bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& collection) {
   uint64_t nodes = 0;
   for (const SearchQuery& query : request.queries) {
-    if (query.exact || query.examples.has_value() || !query.filter.empty()) return false;
+    if (query.params.exact() || query.examples.has_value() || !query.filter.empty()) return false;
     // The cost of a sparse search depends on its posting lists, not on k.
     if (!query.indices.empty()) return false;
-    nodes += std::max(query.k, query.ef);
-    if (query.ef == 0) nodes += EfOf(collection, request, query);
+    nodes += std::max(query.k, query.params.ef());
+    if (query.params.ef() == 0) nodes += EfOf(collection, request, query);
   }
   return nodes <= kSmallSearchNodes;
 }
@@ -487,8 +487,9 @@ void RequestHandler::Search(cluster::SearchRequest request,
     response.results.reserve(r.queries.size());
     shard::ReadLimits limits = {.bytes_max = bytes_max};
     MemoryCharge memory;
-    const bool explains = std::any_of(r.queries.begin(), r.queries.end(),
-                                      [](const SearchQuery& query) { return query.explain; });
+    const bool explains =
+        std::any_of(r.queries.begin(), r.queries.end(),
+                    [](const SearchQuery& query) { return query.params.explain(); });
     for (const SearchQuery& query : r.queries) {
       SearchExplanation* const explanation =
           explains ? &response.explanations.emplace_back() : nullptr;

@@ -403,7 +403,7 @@ TEST_F(WorkerTest, SearchesAreRejectedWhenQueueIsFull) {
   // Start one slow search, then send others while it runs.
   SearchQuery query;
   query.vector = {0, 1, 0, 1};
-  query.exact = true;
+  query.params.set_exact(true);
   const cluster::SearchRequest longest{RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
   std::promise<StatusOr<cluster::SearchResponse>> promise;
   auto running = promise.get_future();
@@ -445,7 +445,7 @@ TEST_F(WorkerTest, CancelledSearchesStop) {
   std::atomic<bool> second_gone = false;
   SearchQuery query;
   query.vector = {0, 1, 0, 1};
-  query.exact = true;
+  query.params.set_exact(true);
   cluster::SearchRequest request{RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
   std::atomic<int> cancelled_count = 0;
   std::atomic<int> completed_count = 0;

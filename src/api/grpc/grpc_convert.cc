@@ -333,14 +333,11 @@ StatusOr<std::vector<SearchQuery>> ToQueries(const RepeatedPtrField<v1::Query>& 
     query.vector_name = message.vector_name();
     query.vector = ToFloats(message.vector());
     query.k = message.k();
-    query.ef = message.ef();
-    query.explain = message.explain();
-    query.exact = message.exact();
+    query.params = ToSearchParams(message);
     query.indices = {message.indices().begin(), message.indices().end()};
     StatusOr<std::string> filter = ToFilter(message.filter());
     if (!filter.ok()) return Annotate(filter.status(), fmt::format("query {}", i));
     query.filter = *std::move(filter);
-    if (message.has_score_threshold()) query.score_threshold = message.score_threshold();
     if (!message.has_after()) continue;
     StatusOr<PointId> id = ToCursorId(message.after().id());
     if (!id.ok()) return Annotate(id.status(), fmt::format("query {}: after", i));

@@ -36,6 +36,16 @@ StatusOr<std::vector<PayloadPath>> ToPaths(
 WriteSession ToWriteSession(const v1::WriteSession& session);
 // Sets the consistency and the session token of `options`.
 Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* options);
+// `Message` is v1::Query or v1::QueryTree.
+template <typename Message>
+model::SearchParams ToSearchParams(const Message& message) {
+  model::SearchParams params;
+  params.set_ef(message.ef());
+  params.set_exact(message.exact());
+  if (message.has_score_threshold()) params.set_score_threshold(message.score_threshold());
+  params.set_explain(message.explain());
+  return params;
+}
 StatusOr<std::vector<SearchQuery>> ToQueries(
     const google::protobuf::RepeatedPtrField<v1::Query>& queries);
 StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& config);

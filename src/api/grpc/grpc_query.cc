@@ -320,10 +320,7 @@ StatusOr<gateway::QueryTree> ToQueryTree(const v1::QueryTree& message) {
   VECTRON_ASSIGN_OR_RETURN(tree.filter, ToFilter(message.filter()));
   if (message.limit() != 0) tree.limit = message.limit();
   tree.offset = message.offset();
-  tree.ef = message.ef();
-  tree.explain = message.explain();
-  tree.exact = message.exact();
-  if (message.has_score_threshold()) tree.score_threshold = message.score_threshold();
+  tree.params = ToSearchParams(message);
   if (message.has_lookup_from()) {
     const v1::QueryTree::Lookup& lookup = message.lookup_from();
     tree.lookup_from = {lookup.collection(),
@@ -339,11 +336,8 @@ gateway::QueryTree ToQueryTree(SearchQuery search) {
           .vector_name = std::move(search.vector_name),
           .filter = std::move(search.filter),
           .limit = search.k,
-          .ef = search.ef,
-          .exact = search.exact,
-          .score_threshold = search.score_threshold,
-          .after = std::move(search.after),
-          .explain = search.explain};
+          .params = std::move(search.params),
+          .after = std::move(search.after)};
 }
 
 StatusOr<gateway::MatrixQuery> ToMatrixQuery(const v1::DistanceMatrixRequest& request) {

@@ -71,7 +71,7 @@ TEST(GrpcQueryTest, ConvertsHybridQuery) {
       score_threshold: 0.5)"));
   ASSERT_TRUE(tree.ok()) << tree.status();
   EXPECT_EQ(tree->limit, 10u);
-  EXPECT_EQ(tree->score_threshold, 0.5F);
+  EXPECT_EQ(tree->params.score_threshold(), 0.5F);
   EXPECT_EQ(tree->filter, R"({"must":[{"has_id":[4]}]})");
   const auto& fusion = std::get<gateway::FusionQuery>(tree->query);
   EXPECT_EQ(fusion.kind, gateway::FusionQuery::Kind::kRrf);

@@ -184,7 +184,7 @@ class GrpcService final : public net::Service {
     if (!queries.ok()) return FinishWithError(call, queries.status());
     // Sparse queries may need IDF weighting. They and explained queries go through Gateway::Query.
     const auto is_plain = [](const SearchQuery& query) {
-      return query.indices.empty() && !query.explain;
+      return query.indices.empty() && !query.params.explain();
     };
     if (!std::all_of(queries->begin(), queries->end(), is_plain)) {
       std::vector<gateway::QueryTree> trees;

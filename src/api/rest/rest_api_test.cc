@@ -341,9 +341,9 @@ TEST_F(RestApiTest, ForwardsSearchParameters) {
              "filter":{"must":[]},"prefetch":[],"shard_key":null,"score_threshold":-1.5})");
   const SearchQuery query = gateway_.last_queries().at(0);
   EXPECT_EQ(query.k, 12u);
-  EXPECT_EQ(query.ef, 99u);
-  EXPECT_TRUE(query.exact);
-  EXPECT_EQ(query.score_threshold, -1.5f);
+  EXPECT_EQ(query.params.ef(), 99u);
+  EXPECT_TRUE(query.params.exact());
+  EXPECT_EQ(query.params.score_threshold(), -1.5f);
   EXPECT_EQ(gateway_.last_options().consistency, Consistency::kEventual);
   EXPECT_LT(gateway_.last_options().deadline, SystemClock().Now() + std::chrono::seconds(4));
 }

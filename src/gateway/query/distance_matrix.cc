@@ -62,7 +62,7 @@ class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
       tree.filter = filter_;
       // The point will find itself.
       tree.limit = static_cast<uint32_t>(std::min(size_t{request_.limit} + 1, sample_.size()));
-      tree.exact = true;
+      tree.params.set_exact(true);
     }
     gateway_->Query(collection_, std::move(trees), {}, options_,
                     [self = shared_from_this()](StatusOr<SearchReport> report) {

@@ -19,13 +19,10 @@ void SearchDirectly(Gateway* gateway, std::string collection, std::vector<QueryT
     auto& nearest = std::get<NearestQuery>(tree.query);
     search.vector = std::move(std::get<QueryVector>(nearest.vector).values);
     search.k = HitCountOf(tree);
-    search.ef = tree.ef;
-    search.exact = tree.exact;
-    search.score_threshold = tree.score_threshold;
+    search.params = std::move(tree.params);
     search.after = std::move(tree.after);
     search.offset = tree.offset;
     search.filter = std::move(tree.filter);
-    search.explain = tree.explain;
     offsets.push_back(tree.offset);
   }
   gateway->Search(std::move(collection), std::move(searches), std::move(select), std::move(options),

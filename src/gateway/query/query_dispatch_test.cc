@@ -225,7 +225,7 @@ TEST_F(QueryExecutionTest, AppliesThresholdAndOffsetToOuterQuery) {
   fused.offset = 0;
   fused.limit = 10;
   const float threshold = all.at(2).score;
-  fused.score_threshold = threshold;
+  fused.params.set_score_threshold(threshold);
   const auto passing = std::count_if(
       all.begin(), all.end(), [&](const ScoredRecord& hit) { return hit.score >= threshold; });
   EXPECT_LT(passing, 10);

@@ -249,8 +249,9 @@ Status QueryExecutor::Merge(QueryNode* node) {
     VECTRON_ASSIGN_OR_RETURN(hits,
                              ScoreByFormula(std::get<FormulaQuery>(node->tree->query), lists));
   }
-  if (const std::optional<float> threshold = node->tree->score_threshold; threshold.has_value()) {
-    std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.score < *threshold; });
+  if (node->tree->params.has_score_threshold()) {
+    const float threshold = node->tree->params.score_threshold();
+    std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.score < threshold; });
   }
   return CompleteNode(node, std::move(hits));
 }
@@ -291,7 +292,7 @@ Status QueryExecutor::AddSearch(QueryNode* node) {
   std::string filter = FilterOf(*node);
   if (!node->prefetches.empty()) {
     filter = AllOf({WithIds(IdsOf(node->prefetches)), filter});
-    query.exact = true;  // The prefetches yield few candidates.
+    query.params.set_exact(true);  // The prefetches yield few candidates.
   }
   const std::vector<PointId>& referenced_ids = ReferencedIds(*node);
   if (referenced_ids.size() <= kOverfetchMax && query.k + referenced_ids.size() <= UINT32_MAX) {
@@ -325,7 +326,7 @@ Status QueryExecutor::AddScroll(QueryNode* node) {
   call.node = node;
   call.select = SelectFor(*node);
   call.query.limit = HitCountOf(tree);
-  call.query.explain = RootOf(*node).tree->explain;
+  call.query.explain = RootOf(*node).tree->params.explain();
   std::vector<std::string> filters = {FilterOf(*node)};
   if (!node->prefetches.empty()) filters.push_back(WithIds(IdsOf(node->prefetches)));
   if (!ReferencedIds(*node).empty()) filters.push_back(WithoutIds(ReferencedIds(*node)));

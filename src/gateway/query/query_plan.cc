@@ -26,15 +26,15 @@ Status CheckCombination(const QueryTree& tree) {
         "Bad request: A query is needed to merge the prefetches. Can't have prefetches without "
         "defining a query.");
   }
-  if (tree.score_threshold.has_value() && !has_query) {
+  if (tree.params.has_score_threshold() && !has_query) {
     return InvalidArgument(
         "Bad request: A query is needed to use the score_threshold. Can't have score_threshold "
         "without defining a query.");
   }
-  if (tree.score_threshold.has_value() && !std::isfinite(*tree.score_threshold)) {
+  if (tree.params.has_score_threshold() && !std::isfinite(tree.params.score_threshold())) {
     return InvalidArgument("score_threshold is not a finite number");
   }
-  if (tree.score_threshold.has_value() && Is<OrderBy>(tree)) {
+  if (tree.params.has_score_threshold() && Is<OrderBy>(tree)) {
     return InvalidArgument("Bad request: Can't use score_threshold with an order_by query.");
   }
   if (IsMerge(tree) && tree.prefetches.empty()) {
@@ -290,10 +290,9 @@ Status PlanSearch(const VectorConfig& config, QueryNode* node) {
   const QueryTree& tree = *node->tree;
   SearchQuery& search = node->search.emplace();
   search.vector_name = tree.vector_name;
-  search.ef = tree.ef;
-  search.exact = tree.exact;
+  search.params = tree.params;
   search.after = tree.after;
-  search.explain = RootOf(*node).tree->explain;
+  search.params.set_explain(RootOf(*node).tree->params.explain());
   search.offset = tree.offset;
   if (const auto* nearest = std::get_if<NearestQuery>(&tree.query)) {
     SetVector(VectorOf(nearest->vector), &search);
@@ -307,8 +306,8 @@ Status PlanSearch(const VectorConfig& config, QueryNode* node) {
   } else if (const auto* feedback = std::get_if<FeedbackQuery>(&tree.query)) {
     VECTRON_RETURN_IF_ERROR(PlanFeedback(config, *feedback, node));
   }
-  if (tree.score_threshold.has_value()) {
-    search.score_threshold = *tree.score_threshold / node->score_factor;
+  if (tree.params.has_score_threshold()) {
+    search.params.set_score_threshold(tree.params.score_threshold() / node->score_factor);
   }
   return OkStatus();
 }

@@ -150,15 +150,13 @@ struct QueryTree {
   std::string filter;       // See SearchQuery::filter. Also applies to the prefetches.
   uint32_t limit = 10;
   uint32_t offset = 0;  // For the root query.
-  uint32_t ef = 0;      // See SearchQuery.
-  bool exact = false;
-  std::optional<float> score_threshold;
+  // The root's `explain` applies to all searches in the tree.
+  model::SearchParams params = {};
   std::optional<SearchQuery::Hit>
       after;  // See SearchQuery. Only for a nearest query without prefetches.
   std::optional<LookupLocation> lookup_from;
   // A filter that selects the points for IDF statistics. Empty means all points.
   std::string idf_corpus;
-  bool explain = false;  // See SearchQuery. Applies to all searches in the tree.
 };
 
 // Returns limit + offset, or the largest count if that overflows.

@@ -223,9 +223,9 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
       hits.push_back({MakeSelectedRecord(stored.first, stored.second, select), score});
     }
     const Metric order = query.examples.has_value() ? Metric::kDot : metric;
-    if (query.score_threshold.has_value()) {
+    if (query.params.has_score_threshold()) {
       std::erase_if(hits, [&](const ScoredRecord& hit) {
-        return IsBetterScore(order, *query.score_threshold, hit.score);
+        return IsBetterScore(order, query.params.score_threshold(), hit.score);
       });
     }
     std::stable_sort(hits.begin(), hits.end(), [&](const auto& a, const auto& b) {

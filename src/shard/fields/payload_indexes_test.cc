@@ -157,7 +157,8 @@ class FilteredShardTest : public ShardFixture {
     }
   }
   std::set<PointId> BySearching(const std::string& filter) const {
-    SearchQuery query{.k = 1'000, .exact = true, .filter = filter};
+    SearchQuery query{.k = 1'000, .filter = filter};
+    query.params.set_exact(true);
     query.vector.assign(options_.description.vectors[0].dimension, 0.25f);
     const auto hits = shard_->Search(query, {});
     EXPECT_TRUE(hits.ok()) << hits.status();

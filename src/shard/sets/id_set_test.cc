@@ -68,7 +68,8 @@ TEST_F(IdSetTest, FilterReflectsSetAndPointChanges) {
   PutPoints(1, 2);
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 24u) << "a recreated point is still in the set";
 
-  SearchQuery query{.vector = std::vector<float>(8, 1), .k = 100, .exact = true};
+  SearchQuery query{.vector = std::vector<float>(8, 1), .k = 100};
+  query.params.set_exact(true);
   query.filter = InSet("must_not", "team");
   const auto hits = shard_->Search(query, kAll);
   ASSERT_TRUE(hits.ok()) << hits.status();

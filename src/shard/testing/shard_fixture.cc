@@ -341,7 +341,7 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
 
   // Check the index: an exact search must find the same points at the right distances.
   SearchQuery query;
-  query.exact = true;
+  query.params.set_exact(true);
   query.k = static_cast<uint32_t>(model_.points().size()) + 10;
   query.vector.assign(options_.description.vectors[0].dimension, 0.25f);
   const auto found = shard.Search(query, {});

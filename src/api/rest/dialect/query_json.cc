@@ -38,11 +38,26 @@ Status ReadIdf(JsonReader* json, std::string* corpus) {
   });
 }
 
+// Reads a boolean option with its setter. Null leaves the option unchanged.
+Status ReadBoolParam(JsonReader* json, void (model::SearchParams::*set)(bool),
+                     gateway::QueryTree* tree) {
+  if (json->TryNull()) return OkStatus();
+  bool value = false;
+  VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
+  (tree->params.*set)(value);
+  return OkStatus();
+}
+
 Status ReadParams(JsonReader* json, gateway::QueryTree* tree) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
-    if (key == "hnsw_ef") return ReadUint32(json, 1, UINT32_MAX, &tree->ef);
-    if (key == "exact") return json->TryNull() ? OkStatus() : json->ReadBool(&tree->exact);
+    if (key == "hnsw_ef") {
+      uint32_t ef = tree->params.ef();
+      VECTRON_RETURN_IF_ERROR(ReadUint32(json, 1, UINT32_MAX, &ef));
+      tree->params.set_ef(ef);
+      return OkStatus();
+    }
+    if (key == "exact") return ReadBoolParam(json, &model::SearchParams::set_exact, tree);
     if (key == "quantization") return ReadQuantizationParams(json);
     if (key == "indexed_only" || key == "acorn") return SkipIgnoredValue(json);
     if (key == "idf") return ReadIdf(json, &tree->idf_corpus);
@@ -51,7 +66,11 @@ Status ReadParams(JsonReader* json, gateway::QueryTree* tree) {
 }
 
 Status ReadThreshold(JsonReader* json, gateway::QueryTree* tree) {
-  return json->TryNull() ? OkStatus() : json->ReadFloat(&tree->score_threshold.emplace());
+  if (json->TryNull()) return OkStatus();
+  float threshold = 0;
+  VECTRON_RETURN_IF_ERROR(json->ReadFloat(&threshold));
+  tree->params.set_score_threshold(threshold);
+  return OkStatus();
 }
 
 // Reads the last hit of the previous page, {"score":..., "id":...}. This is a Vectron extension.
@@ -177,7 +196,7 @@ class QueryReader {
     } else if (key == "shard_key") {
       *status = ReadShardKey(json_);
     } else if (key == "explain") {
-      *status = json_->TryNull() ? OkStatus() : json_->ReadBool(&tree.explain);
+      *status = ReadBoolParam(json_, &model::SearchParams::set_explain, &tree);
     } else {
       return TryReadSetting(key, &tree, status);
     }

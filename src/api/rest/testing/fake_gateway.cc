@@ -324,8 +324,8 @@ StatusOr<std::vector<ScoredRecord>> FakeGateway::SearchOne(const Collection& col
     for (const NamedVector& vector : point.vectors) {
       if (vector.name != query.vector_name) continue;
       const float score = Score(config->metric, query.vector, vector.values);
-      if (query.score_threshold.has_value() &&
-          IsBetterScore(config->metric, *query.score_threshold, score)) {
+      if (query.params.has_score_threshold() &&
+          IsBetterScore(config->metric, query.params.score_threshold(), score)) {
         continue;
       }
       hits.push_back({MakeRecord(collection, point, select), score});
