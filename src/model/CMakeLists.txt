@@ -20,7 +20,8 @@ vectron_library(vectron_model
     text/text_analyzer.cc
     text/unicode.cc
     validation.cc
-  DEPS vectron_base vectron_proto_model vectron_icu vectron_stemmer)
+    write_codec.cc
+  DEPS vectron_base vectron_proto_internal vectron_proto_model vectron_icu vectron_stemmer)
 
 vectron_test(model_test
   SOURCES

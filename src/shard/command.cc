@@ -10,12 +10,14 @@
 #include <utility>
 
 #include "base/check.h"
+#include "model/write_codec.h"
 #include "vectron/internal/shard.pb.h"
 
 namespace vectron::shard {
 namespace {
 
-static_assert(std::endian::native == std::endian::little, "floats are stored in native byte order");
+static_assert(std::endian::native == std::endian::little,
+              "results are stored in native byte order");
 
 constexpr uint32_t kCommandFormat = 10;
 // First format in which change_bytes_max ignores skipped points and applies to vector updates.
@@ -42,115 +44,48 @@ constexpr uint64_t kOldVectorChangeBytesMax = 64 << 20;
 
 namespace pb = ::vectron::internal;
 
-template <typename Message>
-void EncodeId(const PointId& id, Message* out) {
-  if (id.is_number()) {
-    out->set_number(id.number());
-  } else {
-    out->set_text(id.text());
-  }
+bool HasSparseVector(const Point& point) {
+  return std::any_of(point.vectors.begin(), point.vectors.end(),
+                     [](const NamedVector& vector) { return !vector.indices.empty(); });
 }
 
-template <typename Message>
-void EncodeIds(const std::vector<PointId>& ids, Message* out) {
-  out->mutable_ids()->Reserve(static_cast<int>(ids.size()));
-  for (const PointId& id : ids) EncodeId(id, out->add_ids());
-}
-
-// Returns true if the point requires kSparseFormat.
-bool EncodePoint(const Point& point, pb::Point* out) {
-  bool is_sparse = false;
-  EncodeId(point.id, out);
-  for (const NamedVector& vector : point.vectors) {
-    const size_t size_bytes = vector.values.size() * sizeof(float);
-    if (vector.name.empty()) {
-      out->set_vector(vector.values.data(), size_bytes);
-    } else {
-      pb::NamedVector* named = out->add_named_vectors();
-      named->set_name(vector.name);
-      named->set_values(vector.values.data(), size_bytes);
-      if (vector.indices.empty()) continue;
-      named->set_indices(vector.indices.data(), vector.indices.size() * sizeof(uint32_t));
-      is_sparse = true;
-    }
-  }
-  out->set_payload(point.payload);
-  return is_sparse;
-}
-
-// Each operator returns the lowest format that can represent the write.
-struct Encoder {
+// Each operator stores the limits that apply to the write, and returns the lowest format that can
+// represent it.
+struct LimitsAndFormat {
   pb::ShardCommand* command;
   const CommandHeader& header;
 
-  template <typename Message>
-  bool EncodePoints(const std::vector<Point>& points, Message* out) const {
-    bool is_sparse = false;
-    out->mutable_points()->Reserve(static_cast<int>(points.size()));
-    for (const Point& point : points) is_sparse |= EncodePoint(point, out->add_points());
-    return is_sparse;
-  }
-
   uint32_t operator()(const UpsertPoints& op) const {
-    pb::UpsertPoints* out = command->mutable_upsert_points();
-    const bool is_sparse = EncodePoints(op.points, out);
-    if (op.mode == UpdateMode::kUpsert && op.condition.empty())
-      return is_sparse ? kSparseFormat : 1;
-    out->set_mode(static_cast<uint32_t>(op.mode));
-    out->set_condition(op.condition);
-    return op.condition.empty() ? kSparseFormat : kFilterV3Format;
+    if (!op.condition.empty()) return kFilterV3Format;
+    const bool is_plain = op.mode == UpdateMode::kUpsert &&
+                          std::none_of(op.points.begin(), op.points.end(), HasSparseVector);
+    return is_plain ? 1 : kSparseFormat;
   }
-  uint32_t operator()(const UpdateVectors& op) const {
-    EncodePoints(op.points, command->mutable_update_vectors());
-    command->mutable_update_vectors()->set_condition(op.condition);
+  uint32_t operator()(const UpdateVectors&) const {
     command->set_change_bytes_max(header.change_bytes_max);
     return kWrittenPointsFormat;
   }
-  uint32_t operator()(const DeleteVectors& op) const {
-    EncodeIds(op.ids, command->mutable_delete_vectors());
-    for (const std::string& name : op.names) command->mutable_delete_vectors()->add_names(name);
+  uint32_t operator()(const DeleteVectors&) const {
     command->set_change_bytes_max(header.change_bytes_max);
     return kWrittenPointsFormat;
   }
-  uint32_t operator()(const DeletePoints& op) const {
-    EncodeIds(op.ids, command->mutable_delete_points());
-    return 1;
-  }
-  uint32_t operator()(const SetPayload& op) const {
-    EncodeIds(op.ids, command->mutable_set_payload());
-    command->mutable_set_payload()->set_payload(op.payload);
+  uint32_t operator()(const DeletePoints&) const { return 1; }
+  uint32_t operator()(const SetPayload&) const {
     command->set_payload_bytes_max(header.payload_bytes_max);
     command->set_change_bytes_max(header.change_bytes_max);
-    command->mutable_set_payload()->set_at(op.at.ToString());
     return kNullRemovesFormat;
   }
-  uint32_t operator()(const OverwritePayload& op) const {
-    EncodeIds(op.ids, command->mutable_overwrite_payload());
-    command->mutable_overwrite_payload()->set_payload(op.payload);
+  uint32_t operator()(const OverwritePayload&) const {
     command->set_payload_bytes_max(header.payload_bytes_max);
     command->set_change_bytes_max(header.change_bytes_max);
     return kChangeBytesFormat;
   }
   uint32_t operator()(const DeletePayloadKeys& op) const {
-    pb::DeletePayloadKeys* out = command->mutable_delete_payload_keys();
-    EncodeIds(op.ids, out);
-    for (const std::string& key : op.keys) out->add_keys(key);
-    for (const PayloadPath& path : op.paths) out->add_paths(path.ToString());
     command->set_change_bytes_max(header.change_bytes_max);
     return op.paths.empty() ? kChangeBytesFormat : kSparseFormat;
   }
-  uint32_t operator()(const ChangeIdSet& op) const {
-    pb::ChangeIdSet* out = command->mutable_change_id_set();
-    EncodeIds(op.ids, out);
-    out->set_name(op.name);
-    out->set_kind(static_cast<uint32_t>(op.kind));
-    out->set_source(op.source);
-    return kIdSetFormat;
-  }
-  uint32_t operator()(const ClearPayload& op) const {
-    EncodeIds(op.ids, command->mutable_clear_payload());
-    return 1;
-  }
+  uint32_t operator()(const ChangeIdSet&) const { return kIdSetFormat; }
+  uint32_t operator()(const ClearPayload&) const { return 1; }
 };
 
 bool IsNewKind(const VectorConfig& config) {
@@ -168,86 +103,6 @@ Status Malformed(std::string_view what) {
   return Corruption(fmt::format("malformed shard command: {}", what));
 }
 
-template <typename Message>
-StatusOr<PointId> DecodeId(const Message& message) {
-  switch (message.id_case()) {
-    case Message::kNumber:
-      return PointId(message.number());
-    case Message::kText:
-      if (message.text().empty() || message.text().size() > kPointIdBytesMax) break;
-      return PointId(message.text());
-    default:
-      break;
-  }
-  return Malformed("invalid point id");
-}
-
-template <typename Message>
-Status DecodeIds(const Message& message, std::vector<PointId>* ids) {
-  ids->reserve(static_cast<size_t>(message.ids_size()));
-  for (const pb::PointId& id : message.ids()) {
-    VECTRON_ASSIGN_OR_RETURN(PointId decoded, DecodeId(id));
-    ids->push_back(std::move(decoded));
-  }
-  return OkStatus();
-}
-
-template <typename T>
-Status DecodeNumbers(const std::string& bytes, std::vector<T>* numbers) {
-  if (bytes.size() % sizeof(T) != 0) return Malformed("invalid vector size");
-  numbers->resize(bytes.size() / sizeof(T));
-  if (!bytes.empty()) std::memcpy(numbers->data(), bytes.data(), bytes.size());
-  return OkStatus();
-}
-
-Status DecodeVector(std::string name, const std::string& bytes, Point* point) {
-  NamedVector& vector = point->vectors.emplace_back();
-  vector.name = std::move(name);
-  return DecodeNumbers(bytes, &vector.values);
-}
-
-template <typename Message>
-Status DecodePoints(const Message& message, std::vector<Point>* points) {
-  points->reserve(static_cast<size_t>(message.points_size()));
-  for (const pb::Point& encoded : message.points()) {
-    Point& point = points->emplace_back();
-    VECTRON_ASSIGN_OR_RETURN(point.id, DecodeId(encoded));
-    point.vectors.reserve((encoded.has_vector() ? 1u : 0u) +
-                          static_cast<size_t>(encoded.named_vectors_size()));
-    if (encoded.has_vector()) {
-      VECTRON_RETURN_IF_ERROR(DecodeVector("", encoded.vector(), &point));
-    }
-    for (const pb::NamedVector& vector : encoded.named_vectors()) {
-      if (vector.name().empty()) return Malformed("named vector has no name");
-      VECTRON_RETURN_IF_ERROR(DecodeVector(vector.name(), vector.values(), &point));
-      VECTRON_RETURN_IF_ERROR(DecodeNumbers(vector.indices(), &point.vectors.back().indices));
-    }
-    point.payload = encoded.payload();
-  }
-  return OkStatus();
-}
-
-StatusOr<WriteOp> DecodeUpsert(const pb::UpsertPoints& message) {
-  UpsertPoints op;
-  VECTRON_RETURN_IF_ERROR(DecodePoints(message, &op.points));
-  if (message.mode() > static_cast<uint32_t>(UpdateMode::kUpdateOnly))
-    return Malformed("unknown update mode");
-  if (message.mode() != 0) op.mode = static_cast<UpdateMode>(message.mode());
-  op.condition = message.condition();
-  return WriteOp(std::move(op));
-}
-
-StatusOr<WriteOp> DecodeIdSetChange(const pb::ChangeIdSet& message) {
-  if (message.kind() < static_cast<uint32_t>(ChangeIdSet::Kind::kReplace) ||
-      message.kind() > static_cast<uint32_t>(ChangeIdSet::Kind::kDelete)) {
-    return Malformed("unknown id set operation");
-  }
-  ChangeIdSet op{
-      message.name(), static_cast<ChangeIdSet::Kind>(message.kind()), {}, message.source()};
-  VECTRON_RETURN_IF_ERROR(DecodeIds(message, &op.ids));
-  return WriteOp(std::move(op));
-}
-
 // Other writes only store or remove the given data. They need no work budget, so they keep a format
 // that older replicas can read.
 bool ChargesWork(const WriteOp& op) {
@@ -256,71 +111,13 @@ bool ChargesWork(const WriteOp& op) {
          std::holds_alternative<UpdateVectors>(op) || std::holds_alternative<DeleteVectors>(op);
 }
 
-StatusOr<WriteOp> DecodeOp(const pb::ShardCommand& command) {
-  switch (command.op_case()) {
-    case pb::ShardCommand::kUpsertPoints:
-      return DecodeUpsert(command.upsert_points());
-    case pb::ShardCommand::kDeletePoints: {
-      DeletePoints op;
-      VECTRON_RETURN_IF_ERROR(DecodeIds(command.delete_points(), &op.ids));
-      return WriteOp(std::move(op));
-    }
-    case pb::ShardCommand::kSetPayload: {
-      SetPayload op{{}, command.set_payload().payload()};
-      VECTRON_RETURN_IF_ERROR(DecodeIds(command.set_payload(), &op.ids));
-      if (!command.set_payload().at().empty()) {
-        StatusOr<PayloadPath> at = PayloadPath::Parse(command.set_payload().at());
-        if (!at.ok()) return Malformed(std::string(at.status().message()));
-        op.at = *std::move(at);
-      }
-      return WriteOp(std::move(op));
-    }
-    case pb::ShardCommand::kOverwritePayload: {
-      OverwritePayload op{{}, command.overwrite_payload().payload()};
-      VECTRON_RETURN_IF_ERROR(DecodeIds(command.overwrite_payload(), &op.ids));
-      return WriteOp(std::move(op));
-    }
-    case pb::ShardCommand::kDeletePayloadKeys: {
-      const pb::DeletePayloadKeys& message = command.delete_payload_keys();
-      DeletePayloadKeys op{{}, {message.keys().begin(), message.keys().end()}};
-      VECTRON_RETURN_IF_ERROR(DecodeIds(message, &op.ids));
-      for (const std::string& text : message.paths()) {
-        StatusOr<PayloadPath> path = PayloadPath::Parse(text);
-        if (!path.ok()) return Malformed(std::string(path.status().message()));
-        op.paths.push_back(*std::move(path));
-      }
-      return WriteOp(std::move(op));
-    }
-    case pb::ShardCommand::kClearPayload: {
-      ClearPayload op;
-      VECTRON_RETURN_IF_ERROR(DecodeIds(command.clear_payload(), &op.ids));
-      return WriteOp(std::move(op));
-    }
-    case pb::ShardCommand::kUpdateVectors: {
-      UpdateVectors op{{}, command.update_vectors().condition()};
-      VECTRON_RETURN_IF_ERROR(DecodePoints(command.update_vectors(), &op.points));
-      return WriteOp(std::move(op));
-    }
-    case pb::ShardCommand::kDeleteVectors: {
-      const pb::DeleteVectors& message = command.delete_vectors();
-      DeleteVectors op{{}, {message.names().begin(), message.names().end()}};
-      VECTRON_RETURN_IF_ERROR(DecodeIds(message, &op.ids));
-      return WriteOp(std::move(op));
-    }
-    case pb::ShardCommand::kChangeIdSet:
-      return DecodeIdSetChange(command.change_id_set());
-    case pb::ShardCommand::OP_NOT_SET:
-      break;
-  }
-  return Malformed("unknown operation");
-}
-
 }  // namespace
 
 std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   google::protobuf::Arena arena;
   auto* command = google::protobuf::Arena::CreateMessage<pb::ShardCommand>(&arena);
-  uint32_t format = std::visit(Encoder{command, header}, op);
+  EncodeWriteOp(op, command);
+  uint32_t format = std::visit(LimitsAndFormat{command, header}, op);
   if (header.range_version != 0) {
     command->set_range_version(header.range_version);
     format = std::max(format, kRangeVersionFormat);
@@ -385,7 +182,9 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   if (!message->GetReflection()->GetUnknownFields(*message).empty())
     return Malformed("unknown field");
   if (message->op_case() != pb::ShardCommand::OP_NOT_SET || !message->has_description()) {
-    VECTRON_ASSIGN_OR_RETURN(decoded.op, DecodeOp(*message));
+    StatusOr<WriteOp> op = DecodeWriteOp(*message);
+    if (!op.ok()) return Malformed(std::string(op.status().message()));
+    decoded.op = *std::move(op);
   }
   decoded.null_member =
       message->format() >= kNullRemovesFormat ? NullMember::kRemoves : NullMember::kSets;

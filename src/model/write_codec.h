@@ -1,0 +1,51 @@
+#pragma once
+
+#include <bit>
+#include <cstring>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+#include "model/data_ops.h"
+#include "vectron/internal/shard.pb.h"
+
+// The protobuf encoding of writes, shared by shard logs and by calls between nodes. The decoders
+// accept untrusted input and return INVALID_ARGUMENT if it is malformed. They do not replace
+// ValidateWrite.
+
+namespace vectron {
+
+// Sets the `op` of `out`. The write must be valid. Its encoding omits NamedVector::vector_count,
+// which follows from the dimension, and puts a point's default vector before its named vectors.
+void EncodeWriteOp(const WriteOp& op, internal::ShardCommand* out);
+StatusOr<WriteOp> DecodeWriteOp(const internal::ShardCommand& command);
+
+// `Message` is internal::PointId or internal::Point.
+template <typename Message>
+void EncodePointId(const PointId& id, Message* out) {
+  if (id.is_number()) {
+    out->set_number(id.number());
+  } else {
+    out->set_text(id.text());
+  }
+}
+
+static_assert(std::endian::native == std::endian::little, "vectors are sent in native byte order");
+
+// Copies an array of floats or indices to a `bytes` field.
+template <typename T>
+void EncodeArray(const std::vector<T>& numbers, std::string* out) {
+  if (numbers.empty()) return;
+  out->assign(reinterpret_cast<const char*>(numbers.data()), numbers.size() * sizeof(T));
+}
+
+template <typename T>
+Status DecodeArray(std::string_view bytes, std::vector<T>* numbers) {
+  if (bytes.size() % sizeof(T) != 0) return InvalidArgument("invalid vector size");
+  numbers->resize(bytes.size() / sizeof(T));
+  if (!bytes.empty()) std::memcpy(numbers->data(), bytes.data(), bytes.size());
+  return OkStatus();
+}
+
+}  // namespace vectron
