@@ -16,6 +16,7 @@ vectron_library(vectron_net
     grpc/http2_connection.cc
     grpc/http2_refusal.cc
     grpc/http2_session.cc
+    grpc/parsed_size.cc
     grpc/reflection_service.cc
     grpc/server_call.cc
     grpc/server_loop.cc
