@@ -3,7 +3,9 @@
 
 #include "base/check.h"
 #include "cluster/peer/convert.h"
+#include "cluster/peer/convert_worker.h"
 #include "cluster/peer/hello.h"
+#include "cluster/peer/relay_service.h"
 #include "cluster/peer/testing/any_value.h"
 #include "cluster/raft/message_queue.h"
 #include "cluster/raft/snapshot_files.h"
@@ -68,6 +70,11 @@ constexpr std::array kKinds = {
     KindOf<cluster::GetRequest>(),
     KindOf<cluster::ScrollRequest>(),
     KindOf<cluster::CountRequest>(),
+    KindOf<cluster::AggregationRequest>(),
+    KindOf<cluster::SearchResponse>(),
+    KindOf<cluster::ScrollResponse>(),
+    KindOf<cluster::AggregationResponse>(),
+    KindOf<cluster::ForwardRequest>(),
     KindOf<cluster::CollectionSettings>(),
     KindOf<cluster::ClusterChange>(),
     KindOf<cluster::RegisterRequest>(),

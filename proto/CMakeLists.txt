@@ -59,11 +59,14 @@ vectron_proto(vectron_proto_status PROTOS google/rpc/error_details.proto COLD)
 vectron_proto(vectron_proto_model PROTOS vectron/model/search.proto)
 # The public API.
 vectron_proto(vectron_proto_v1 GRPC PROTOS vectron/v1/vectron.proto)
-# Internal messages that nodes persist and exchange.
+# Internal messages that nodes persist.
 vectron_proto(vectron_proto_internal PROTOS vectron/internal/payload_index.proto
                                             vectron/internal/placement.proto
                                             vectron/internal/shard.proto
               COLD vectron/internal/placement.proto)
+# The requests and responses that nodes exchange.
+vectron_proto(vectron_proto_peer PROTOS vectron/peer/worker.proto
+              DEPS vectron_proto_internal vectron_proto_model)
 # Standard gRPC services that the server implements.
 vectron_proto(vectron_proto_grpc PROTOS grpc/health/v1/health.proto
                                         grpc/reflection/v1/reflection.proto COLD)

@@ -1,5 +1,6 @@
 vectron_library(vectron_cluster
   SOURCES
+    peer/convert.cc
     peer/convert_placement.cc
     peer/convert_worker.cc
     peer/hello.cc
@@ -26,12 +27,13 @@ vectron_library(vectron_cluster
     raft/snapshot_receiver.cc
     raft/snapshot_sender.cc
     raft/stream_messages.cc
-  DEPS vectron_model vectron_net
+  DEPS vectron_model vectron_net vectron_proto_peer
   PRIVATE_DEPS vectron_xxhash)
 
 vectron_test(peer_test
   SOURCES
     peer/convert_test.cc
+    peer/convert_worker_test.cc
     peer/peer_directory_test.cc
     peer/peer_server_test.cc
     peer/placement_client_test.cc

@@ -1,24 +1,93 @@
 #pragma once
 
+#include <google/protobuf/arena.h>
+#include <google/protobuf/message.h>
+
+#include <cstddef>
 #include <string>
 #include <string_view>
 
 #include "base/error.h"
+
+// Serialization of the requests and responses that nodes exchange (proto/vectron/peer).
 
 namespace vectron::cluster {
 
 // The request type of a method without arguments.
 struct EmptyRequest {};
 
-// Serializes a request or response of worker_api.h or placement_api.h for another node. The
-// templates are instantiated for the types listed at the end of convert_worker.cc,
-// convert_placement.cc, hello.cc and raft/stream_messages.cc. wire.h describes the format.
+// Maps a request or response to its protobuf message. To make a type T serializable, specialize
+// this with `using Type = peer::Message;` and declare these functions in this namespace:
+//
+//   void ToProto(const T& value, peer::Message* out);
+//   Status FromProto(const peer::Message& message, T* out);
+//
+// `out` is default-constructed. FromProto must treat the message as untrusted input.
 template <typename T>
-std::string Encode(const T& value);
+struct ProtoOf;
+
+// Makes all three declarations.
+#define VECTRON_DECLARE_PROTO(T, Message)           \
+  void ToProto(const T& value, Message* out);       \
+  Status FromProto(const Message& message, T* out); \
+  template <>                                       \
+  struct ProtoOf<T> {                               \
+    using Type = Message;                           \
+  }
+
+// The limit on the memory that one message may take after decoding.
+inline constexpr size_t kDecodedBytesMax = size_t{1} << 30;
+
+// Like ParseFromArray, but first estimates the decoded size, which can be hundreds of times the
+// encoded size. Returns INVALID_ARGUMENT if `bytes` is malformed or the estimate exceeds
+// kDecodedBytesMax.
+Status ParseBounded(std::string_view bytes, google::protobuf::Message* out);
+
+// Holds a temporary message in an arena that starts on the stack, so that most calls allocate
+// nothing for it.
+template <typename Message>
+class ScratchMessage {
+ public:
+  ScratchMessage()
+      : arena_(first_block_, sizeof(first_block_)),
+        message_(google::protobuf::Arena::CreateMessage<Message>(&arena_)) {}
+
+  Message* get() { return message_; }
+
+ private:
+  alignas(16) char first_block_[4096];
+  google::protobuf::Arena arena_;
+  Message* const message_;
+};
+
+// Passes a pointer to ToProto or FromProto. It makes argument-dependent lookup search this
+// namespace, even if the converted type belongs to another one.
+template <typename T>
+struct OutPointer {
+  T* pointer;
+  operator T*() const { return pointer; }  // NOLINT(google-explicit-constructor)
+};
+
+// Serializes a request or response. The caller includes the header that declares its ProtoOf.
+template <typename T>
+std::string Encode(const T& value) {
+  using Message = typename ProtoOf<T>::Type;
+  ScratchMessage<Message> message;
+  ToProto(value, OutPointer<Message>{message.get()});
+  return message.get()->SerializeAsString();
+}
 
 // Returns INVALID_ARGUMENT if `bytes` is not a valid T, or contains a value from a newer version
 // that this version cannot represent.
 template <typename T>
-StatusOr<T> Decode(std::string_view bytes);
+StatusOr<T> Decode(std::string_view bytes) {
+  ScratchMessage<typename ProtoOf<T>::Type> message;
+  VECTRON_RETURN_IF_ERROR(ParseBounded(bytes, message.get()));
+  T value{};
+  const Status status = FromProto(*message.get(), OutPointer<T>{&value});
+  if (status.ok()) return value;
+  return InvalidArgument("invalid " + message.get()->GetTypeName() + ": " +
+                         std::string(status.message()));
+}
 
 }  // namespace vectron::cluster

@@ -1,8 +1,11 @@
 #include "cluster/peer/convert.h"
 
 #include <gmock/gmock.h>
+#include <google/protobuf/unknown_field_set.h>
 #include <gtest/gtest.h>
 
+#include "cluster/peer/convert_worker.h"
+#include "cluster/peer/relay_service.h"
 #include "cluster/peer/testing/any_value.h"
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
@@ -14,17 +17,18 @@ using vectron::testing::AnyValue;
 using vectron::testing::Same;
 
 // Every field gets a random value that must survive a round trip. A field that is added to a struct
-// but not serialized either fails this test or does not compile.
+// but not serialized fails this test.
 template <typename T>
 class RoundTripTest : public ::testing::Test {};
 
-using Types = ::testing::Types<WriteRequest, WriteResult, SearchRequest, SearchResponse, GetRequest,
-                               GetResponse, ScrollRequest, ScrollResponse, CountRequest,
-                               CountResponse, AggregationRequest, AggregationResponse, MarkRequest,
-                               MarkResult, CompactRequest, CompactResult, VerifyRequest,
-                               ContentHash, CollectionSettings, CollectionInfo, ClusterMapPtr,
-                               ClusterChange, RegisterRequest, RegisterResponse, HeartbeatRequest,
-                               HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool>;
+using Types =
+    ::testing::Types<WriteRequest, WriteResult, SearchRequest, SearchResponse, GetRequest,
+                     GetResponse, ScrollRequest, ScrollResponse, CountRequest, CountResponse,
+                     AggregationRequest, AggregationResponse, MarkRequest, MarkResult,
+                     CompactRequest, CompactResult, VerifyRequest, ContentHash, ForwardRequest,
+                     ForwardResponse, CollectionSettings, CollectionInfo, ClusterMapPtr,
+                     ClusterChange, RegisterRequest, RegisterResponse, HeartbeatRequest,
+                     HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool>;
 TYPED_TEST_SUITE(RoundTripTest, Types);
 
 TYPED_TEST(RoundTripTest, PreservesEveryField) {
@@ -37,9 +41,13 @@ TYPED_TEST(RoundTripTest, PreservesEveryField) {
   }
 }
 
-TYPED_TEST(RoundTripTest, RejectsTruncatedInput) {
+// A prefix that ends between two top-level fields is a valid protobuf message. The gRPC frame's
+// length detects that kind of truncation.
+TYPED_TEST(RoundTripTest, RejectsTruncatedField) {
   const std::string bytes = Encode(AnyValue<TypeParam>(1));
+  google::protobuf::UnknownFieldSet fields;
   for (size_t size = 1; size < bytes.size(); ++size) {
+    if (fields.ParseFromArray(bytes.data(), static_cast<int>(size))) continue;
     const StatusOr<TypeParam> read = Decode<TypeParam>(std::string_view(bytes).substr(0, size));
     EXPECT_EQ(ReasonOf(read.status()), Reason::kInvalidArgument) << size;
   }

@@ -1,387 +1,670 @@
-#include "cluster/peer/schema_data.h"
-#include "cluster/peer/wire_value.h"
-#include "cluster/worker_api.h"
+#include "cluster/peer/convert_worker.h"
 
-// Wire schemas for the types in worker_api.h. New fields must be appended at the end.
+#include <optional>
+#include <string>
+#include <type_traits>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "model/write_codec.h"
 
 namespace vectron::cluster {
-namespace wire {
+namespace {
 
-template <>
-struct EnumRange<Consistency> {
-  static constexpr Consistency kFirst = Consistency::kLinearizable;
-  static constexpr Consistency kLast = Consistency::kEventual;
-};
-template <>
-struct EnumRange<UpdateMode> {
-  static constexpr UpdateMode kFirst = UpdateMode::kUpsert;
-  static constexpr UpdateMode kLast = UpdateMode::kUpdateOnly;
-};
-template <>
-struct EnumRange<ExampleScoring::Kind> {
-  static constexpr auto kFirst = ExampleScoring::Kind::kBestScore;
-  static constexpr auto kLast = ExampleScoring::Kind::kWeightedSum;
-};
+using google::protobuf::RepeatedPtrField;
 
-// Writes ---------------------------------------------------------------------
+// These enums are converted by casting.
+static_assert(static_cast<int>(Consistency::kEventual) == peer::ReadOptions::Consistency_MAX);
+static_assert(static_cast<int>(ExampleScoring::Kind::kWeightedSum) ==
+              peer::ExampleScoring::Kind_MAX);
 
-template <>
-struct Schema<NamedVector> {
-  using V = NamedVector;
-  static constexpr auto kFields = FieldsOf<V>(&V::name, &V::values, &V::indices, &V::vector_count);
-};
+// Parts of requests and responses. Pack and Unpack follow the contract of ToProto and FromProto.
 
-template <>
-struct Schema<Point> {
-  static constexpr auto kFields = FieldsOf<Point>(&Point::id, &Point::vectors, &Point::payload);
-};
+void Pack(const PointId& id, internal::PointId* out) { EncodePointId(id, out); }
 
-template <>
-struct Schema<UpsertPoints> {
-  static constexpr auto kFields =
-      FieldsOf<UpsertPoints>(&UpsertPoints::points, &UpsertPoints::mode, &UpsertPoints::condition);
-};
+Status Unpack(const internal::PointId& message, PointId* out) {
+  if (message.has_number()) {
+    *out = PointId(message.number());
+  } else {
+    VECTRON_ASSIGN_OR_RETURN(*out, PointId::FromString(message.text()));
+  }
+  return OkStatus();
+}
 
-template <>
-struct Schema<DeletePoints> {
-  static constexpr auto kFields = FieldsOf<DeletePoints>(&DeletePoints::ids);
-};
+void Pack(const PayloadPath& path, std::string* out) { *out = path.ToString(); }
 
-template <>
-struct EnumRange<PayloadPath::Step::Kind> {
-  static constexpr auto kFirst = PayloadPath::Step::Kind::kKey;
-  static constexpr auto kLast = PayloadPath::Step::Kind::kEveryElement;
-};
+Status Unpack(const std::string& text, PayloadPath* out) {
+  VECTRON_ASSIGN_OR_RETURN(*out, PayloadPath::Parse(text));
+  return OkStatus();
+}
 
-template <>
-struct Schema<PayloadPath::Step> {
-  using S = PayloadPath::Step;
-  static constexpr auto kFields = FieldsOf<S>(&S::kind, &S::key, &S::element);
-};
+template <typename Message>
+void PackFilter(const FilterRef& filter, Message* out) {
+  if (!filter.empty()) *out->mutable_filter() = filter.message();
+}
 
-template <>
-struct Schema<PayloadPath> {
-  static constexpr auto kFields = FieldsOf<PayloadPath>(&PayloadPath::steps);
-};
+template <typename Message>
+FilterRef UnpackFilter(const Message& message) {
+  return message.has_filter() ? FilterRef::Of(message.filter()) : FilterRef();
+}
 
-template <>
-struct Schema<SetPayload> {
-  static constexpr auto kFields =
-      FieldsOf<SetPayload>(&SetPayload::ids, &SetPayload::payload, &SetPayload::at);
-};
+void PackVector(const std::vector<float>& values, const std::vector<uint32_t>& indices,
+                peer::Vector* out) {
+  EncodeArray(values, out->mutable_values());
+  if (!indices.empty()) EncodeArray(indices, out->mutable_indices());
+}
 
-template <>
-struct Schema<OverwritePayload> {
-  static constexpr auto kFields =
-      FieldsOf<OverwritePayload>(&OverwritePayload::ids, &OverwritePayload::payload);
-};
+Status UnpackVector(const peer::Vector& message, std::vector<float>* values,
+                    std::vector<uint32_t>* indices) {
+  VECTRON_RETURN_IF_ERROR(DecodeArray(message.values(), values));
+  return DecodeArray(message.indices(), indices);
+}
 
-template <>
-struct Schema<DeletePayloadKeys> {
-  using K = DeletePayloadKeys;
-  static constexpr auto kFields = FieldsOf<K>(&K::ids, &K::keys, &K::paths);
-};
+void Pack(const QueryVector& vector, peer::Vector* out) {
+  PackVector(vector.values, vector.indices, out);
+}
 
-template <>
-struct Schema<ClearPayload> {
-  static constexpr auto kFields = FieldsOf<ClearPayload>(&ClearPayload::ids);
-};
+Status Unpack(const peer::Vector& message, QueryVector* out) {
+  return UnpackVector(message, &out->values, &out->indices);
+}
 
-template <>
-struct Schema<UpdateVectors> {
-  static constexpr auto kFields =
-      FieldsOf<UpdateVectors>(&UpdateVectors::points, &UpdateVectors::condition);
-};
+void Pack(const NamedVector& vector, peer::Vector* out) {
+  PackVector(vector.values, vector.indices, out);
+  if (!vector.name.empty()) out->set_name(vector.name);
+  out->set_vector_count(vector.vector_count);
+}
 
-template <>
-struct Schema<DeleteVectors> {
-  static constexpr auto kFields =
-      FieldsOf<DeleteVectors>(&DeleteVectors::ids, &DeleteVectors::names);
-};
+Status Unpack(const peer::Vector& message, NamedVector* out) {
+  out->name = message.name();
+  out->vector_count = message.vector_count();
+  return UnpackVector(message, &out->values, &out->indices);
+}
 
-template <>
-struct EnumRange<ChangeIdSet::Kind> {
-  static constexpr auto kFirst = ChangeIdSet::Kind::kReplace;
-  static constexpr auto kLast = ChangeIdSet::Kind::kDelete;
-};
+void Pack(const OrderValue& value, peer::OrderValue* out) {
+  if (const auto* integer = std::get_if<int64_t>(&value)) {
+    out->set_integer(*integer);
+  } else if (const auto* large = std::get_if<uint64_t>(&value)) {
+    out->set_unsigned_integer(*large);
+  } else {
+    out->set_number(std::get<double>(value));
+  }
+}
 
-template <>
-struct Schema<ChangeIdSet> {
-  using C = ChangeIdSet;
-  static constexpr auto kFields = FieldsOf<C>(&C::name, &C::kind, &C::ids, &C::source);
-};
+std::optional<OrderValue> UnpackOrderValue(const peer::OrderValue& message) {
+  if (message.has_integer()) return message.integer();
+  if (message.has_unsigned_integer()) return message.unsigned_integer();
+  if (message.has_number()) return message.number();
+  return std::nullopt;
+}
 
-template <>
-struct Schema<WriteSession> {
-  using S = WriteSession;
-  static constexpr auto kFields = FieldsOf<S>(&S::session, &S::sequence, &S::acked_below);
-};
+void Pack(const SearchExplanation& explanation, peer::SearchExplanation* out) {
+  out->set_plan(explanation.plan);
+  out->set_matching_count(explanation.matching_count);
+  out->set_compared_count(explanation.compared_count);
+  for (const auto& [name, duration_us] : explanation.phases_us) {
+    peer::SearchExplanation::Phase* phase = out->add_phases();
+    phase->set_name(name);
+    phase->set_duration_us(duration_us);
+  }
+}
 
-template <>
-struct Schema<CatalogStamp> {
-  using S = CatalogStamp;
-  static constexpr auto kFields = FieldsOf<S>(&S::version, &S::via_alias);
-};
+Status Unpack(const peer::SearchExplanation& message, SearchExplanation* out) {
+  out->plan = message.plan();
+  out->matching_count = message.matching_count();
+  out->compared_count = message.compared_count();
+  for (const peer::SearchExplanation::Phase& phase : message.phases()) {
+    out->phases_us.emplace_back(phase.name(), phase.duration_us());
+  }
+  return OkStatus();
+}
 
-template <>
-struct Schema<ShardRoute> {
-  static constexpr auto kFields =
-      FieldsOf<ShardRoute>(&ShardRoute::shard, &ShardRoute::version, &ShardRoute::catalog);
-};
+// Declared here so that PackAll and UnpackAll find them.
+void Pack(const SearchQuery& query, peer::SearchQuery* out);
+Status Unpack(const peer::SearchQuery& message, SearchQuery* out);
 
-template <>
-struct Schema<WriteRequest> {
-  using R = WriteRequest;
-  // The deadline is sent as the gRPC timeout.
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::route, &R::session, &R::op, Local(&R::deadline), &R::not_after);
-};
+template <typename T, typename Message>
+void PackAll(const std::vector<T>& values, RepeatedPtrField<Message>* out) {
+  out->Reserve(static_cast<int>(values.size()));
+  for (const T& value : values) Pack(value, out->Add());
+}
 
-template <>
-struct Schema<WriteResult> {
-  static constexpr auto kFields =
-      FieldsOf<WriteResult>(&WriteResult::index, &WriteResult::changed_count);
-};
+template <typename T, typename Message>
+Status UnpackAll(const RepeatedPtrField<Message>& messages, std::vector<T>* out) {
+  out->reserve(static_cast<size_t>(messages.size()));
+  for (const Message& message : messages) {
+    VECTRON_RETURN_IF_ERROR(Unpack(message, &out->emplace_back()));
+  }
+  return OkStatus();
+}
 
-// Reads ----------------------------------------------------------------------
+void Pack(const ExampleScoring& examples, peer::ExampleScoring* out) {
+  out->set_kind(static_cast<peer::ExampleScoring::Kind>(examples.kind));
+  PackAll(examples.positives, out->mutable_positives());
+  PackAll(examples.negatives, out->mutable_negatives());
+  out->mutable_weights()->Add(examples.weights.begin(), examples.weights.end());
+}
 
-template <>
-struct Schema<ReadOptions> {
-  using R = ReadOptions;
-  // The deadline is sent as the gRPC timeout, and cancellation as a stream reset.
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::consistency, &R::min_index, Local(&R::deadline), Local(&R::cancelled),
-                  Local(&R::must_offload), &R::work_max, &R::memory_bytes_max);
-};
+Status Unpack(const peer::ExampleScoring& message, ExampleScoring* out) {
+  if (message.kind() == peer::ExampleScoring::KIND_UNSPECIFIED ||
+      !peer::ExampleScoring::Kind_IsValid(message.kind())) {
+    return InvalidArgument("unknown kind of example scoring");
+  }
+  out->kind = static_cast<ExampleScoring::Kind>(message.kind());
+  out->weights.assign(message.weights().begin(), message.weights().end());
+  VECTRON_RETURN_IF_ERROR(UnpackAll(message.positives(), &out->positives));
+  return UnpackAll(message.negatives(), &out->negatives);
+}
 
-template <>
-struct Schema<Select> {
-  static constexpr auto kFields =
-      FieldsOf<Select>(&Select::payload, &Select::vectors, &Select::vector_names,
-                       &Select::payload_include, &Select::payload_exclude);
-};
+void Pack(const SearchQuery& query, peer::SearchQuery* out) {
+  if (!query.vector_name.empty()) out->set_vector_name(query.vector_name);
+  PackVector(query.vector, query.indices, out->mutable_vector());
+  out->set_k(query.k);
+  *out->mutable_params() = query.params;
+  if (query.after.has_value()) {
+    out->mutable_after()->set_score(query.after->score);
+    Pack(query.after->id, out->mutable_after()->mutable_id());
+  }
+  out->set_offset(query.offset);
+  PackFilter(query.filter, out);
+  if (query.examples.has_value()) Pack(*query.examples, out->mutable_examples());
+}
 
-template <>
-struct Schema<SearchQuery::Hit> {
-  using H = SearchQuery::Hit;
-  static constexpr auto kFields = FieldsOf<H>(&H::score, &H::id);
-};
+Status Unpack(const peer::SearchQuery& message, SearchQuery* out) {
+  // Ignoring an option would silently return results that the client did not ask for.
+  if (!model::SearchParams::GetReflection()->GetUnknownFields(message.params()).empty()) {
+    return InvalidArgument("the search sets an option that this node's version does not support");
+  }
+  out->vector_name = message.vector_name();
+  VECTRON_RETURN_IF_ERROR(UnpackVector(message.vector(), &out->vector, &out->indices));
+  out->k = message.k();
+  out->params = message.params();
+  if (message.has_after()) {
+    out->after = SearchQuery::Hit{.score = message.after().score()};
+    VECTRON_RETURN_IF_ERROR(Unpack(message.after().id(), &out->after->id));
+  }
+  out->offset = message.offset();
+  out->filter = UnpackFilter(message);
+  return message.has_examples() ? Unpack(message.examples(), &out->examples.emplace()) : OkStatus();
+}
 
-template <>
-struct Schema<QueryVector> {
-  static constexpr auto kFields =
-      FieldsOf<QueryVector>(&QueryVector::values, &QueryVector::indices);
-};
+void Pack(const Select& select, peer::Select* out) {
+  out->set_payload(select.payload);
+  out->set_vectors(select.vectors);
+  for (const std::string& name : select.vector_names) out->add_vector_names(name);
+  PackAll(select.payload_include, out->mutable_payload_include());
+  PackAll(select.payload_exclude, out->mutable_payload_exclude());
+}
 
-template <>
-struct Schema<ExampleScoring> {
-  using E = ExampleScoring;
-  static constexpr auto kFields = FieldsOf<E>(&E::kind, &E::positives, &E::negatives, &E::weights);
-};
+Status Unpack(const peer::Select& message, Select* out) {
+  out->payload = message.payload();
+  out->vectors = message.vectors();
+  out->vector_names.assign(message.vector_names().begin(), message.vector_names().end());
+  VECTRON_RETURN_IF_ERROR(UnpackAll(message.payload_include(), &out->payload_include));
+  return UnpackAll(message.payload_exclude(), &out->payload_exclude);
+}
 
-template <>
-struct Schema<SearchExplanation> {
-  using E = SearchExplanation;
-  static constexpr auto kFields =
-      FieldsOf<E>(&E::plan, &E::matching_count, &E::compared_count, &E::phases_us);
-};
+void Pack(const ShardRoute& route, peer::ShardRoute* out) {
+  out->set_shard(route.shard.value());
+  out->set_version(route.version);
+  out->set_catalog_version(route.catalog.version);
+  out->set_via_alias(route.catalog.via_alias);
+}
 
-template <>
-struct Schema<SearchQuery> {
-  using Q = SearchQuery;
-  static constexpr auto kFields =
-      FieldsOf<Q>(&Q::vector_name, &Q::vector, &Q::k, &Q::ef, &Q::exact, &Q::score_threshold,
-                  &Q::after, &Q::offset, &Q::filter, &Q::indices, &Q::examples, &Q::explain);
-};
+ShardRoute UnpackRoute(const peer::ShardRoute& message) {
+  return {ShardId(message.shard()),
+          message.version(),
+          {message.catalog_version(), message.via_alias()}};
+}
 
-template <>
-struct Proxy<SharedQueries> {
-  using Type = std::vector<SearchQuery>;
-  static const Type& To(const SharedQueries& queries) { return queries.all(); }
-  static SharedQueries From(Type queries) { return SharedQueries(std::move(queries)); }
-};
+// Packs the `route` and `read` fields of a read request.
+template <typename Request, typename Message>
+void PackRead(const Request& request, Message* out) {
+  Pack(request.route, out->mutable_route());
+  const ReadOptions& options = request.read;
+  peer::ReadOptions* read = out->mutable_read();
+  read->set_consistency(static_cast<peer::ReadOptions::Consistency>(options.consistency));
+  read->set_min_index(options.min_index.value());
+  if (options.work_max.has_value()) read->set_work_max(*options.work_max);
+  if (options.memory_bytes_max.has_value()) read->set_memory_bytes_max(*options.memory_bytes_max);
+}
 
-template <>
-struct Schema<Record> {
-  using R = Record;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::id, &R::version, &R::vectors, &R::payload, &R::order_value);
-};
+template <typename Message, typename Request>
+Status UnpackRead(const Message& message, Request* out) {
+  out->route = UnpackRoute(message.route());
+  const peer::ReadOptions& read = message.read();
+  if (!peer::ReadOptions::Consistency_IsValid(read.consistency())) {
+    return InvalidArgument("unknown consistency level");
+  }
+  out->read.consistency = static_cast<Consistency>(read.consistency());
+  out->read.min_index = LogIndex(read.min_index());
+  if (read.has_work_max()) out->read.work_max = read.work_max();
+  if (read.has_memory_bytes_max()) out->read.memory_bytes_max = read.memory_bytes_max();
+  return OkStatus();
+}
 
-template <>
-struct Schema<ScoredRecord> {
-  static constexpr auto kFields =
-      FieldsOf<ScoredRecord>(&ScoredRecord::record, &ScoredRecord::score);
-};
+template <typename Response>
+void PackReadHeader(const Response& response, peer::ReadHeader* out) {
+  out->set_read_index(response.read_index.value());
+  out->set_seen_index(response.seen_index.value());
+  out->set_work_used(response.work_used);
+}
 
-template <>
-struct Schema<OrderBy> {
-  static constexpr auto kFields =
-      FieldsOf<OrderBy>(&OrderBy::path, &OrderBy::is_descending, &OrderBy::start_from);
-};
+template <typename Response>
+void UnpackReadHeader(const peer::ReadHeader& message, Response* out) {
+  out->read_index = LogIndex(message.read_index());
+  out->seen_index = LogIndex(message.seen_index());
+  out->work_used = message.work_used();
+}
 
-template <>
-struct Schema<ScrollQuery> {
-  using Q = ScrollQuery;
-  static constexpr auto kFields = FieldsOf<Q>(&Q::from, &Q::limit, &Q::filter, &Q::order_by,
-                                              &Q::sample_seed, &Q::id_set, &Q::explain);
-};
+// A record takes as little as two bytes in packed arrays, which ParseBounded underestimates.
+constexpr size_t kRecordsPerMessageMax = kDecodedBytesMax / sizeof(ScoredRecord);
 
-template <>
-struct Schema<ScrollPage> {
-  static constexpr auto kFields =
-      FieldsOf<ScrollPage>(&ScrollPage::records, &ScrollPage::next, &ScrollPage::explanation);
-};
+// `Row` is Record or ScoredRecord, possibly const.
+template <typename Row>
+auto& RecordOf(Row& row) {
+  if constexpr (requires { row.record; }) {
+    return row.record;
+  } else {
+    return row;
+  }
+}
 
-template <>
-struct Schema<SearchRequest> {
-  using R = SearchRequest;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::route, &R::read, &R::queries, &R::select, &R::ef_search);
-};
+template <typename Row>
+void PackRecords(const std::vector<Row>& rows, peer::Records* out) {
+  constexpr bool kIsScored = std::is_same_v<Row, ScoredRecord>;
+  bool has_texts = false;
+  bool has_payloads = false;
+  bool has_vectors = false;
+  bool has_order_values = false;
+  for (const Row& row : rows) {
+    const Record& record = RecordOf(row);
+    has_texts |= !record.id.is_number();
+    has_payloads |= !record.payload.empty();
+    has_vectors |= !record.vectors.empty();
+    has_order_values |= record.order_value.has_value();
+  }
+  const int count = static_cast<int>(rows.size());
+  out->mutable_id_numbers()->Reserve(count);
+  out->mutable_versions()->Reserve(count);
+  if constexpr (kIsScored) out->mutable_scores()->Reserve(count);
+  for (const Row& row : rows) {
+    const Record& record = RecordOf(row);
+    out->add_id_numbers(record.id.is_number() ? record.id.number() : 0);
+    out->add_versions(record.version);
+    if constexpr (kIsScored) out->add_scores(row.score);
+    if (has_texts) {
+      std::string* text = out->add_id_texts();
+      if (!record.id.is_number()) *text = record.id.text();
+    }
+    if (has_payloads) out->add_payloads(record.payload);
+    if (has_vectors) PackAll(record.vectors, out->add_vectors()->mutable_vectors());
+    if (has_order_values) {
+      peer::OrderValue* value = out->add_order_values();
+      if (record.order_value.has_value()) Pack(*record.order_value, value);
+    }
+  }
+}
 
-template <>
-struct Schema<SearchResponse> {
-  using R = SearchResponse;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::read_index, &R::seen_index, &R::results, &R::explanations, &R::work_used);
-};
+// `remaining` is the number of records that the rest of the message may still contain.
+template <typename Row>
+Status UnpackRecords(const peer::Records& message, size_t* remaining, std::vector<Row>* out) {
+  constexpr bool kIsScored = std::is_same_v<Row, ScoredRecord>;
+  const int count = message.id_numbers_size();
+  const auto is_optional_column = [count](int size) { return size == 0 || size == count; };
+  if (message.versions_size() != count || (kIsScored && message.scores_size() != count) ||
+      !is_optional_column(message.id_texts_size()) ||
+      !is_optional_column(message.payloads_size()) || !is_optional_column(message.vectors_size()) ||
+      !is_optional_column(message.order_values_size())) {
+    return InvalidArgument("the arrays of a record list have different lengths");
+  }
+  if (static_cast<size_t>(count) > *remaining) return InvalidArgument("too many records");
+  *remaining -= static_cast<size_t>(count);
+  out->resize(static_cast<size_t>(count));
+  for (int i = 0; i < count; ++i) {
+    Row& row = (*out)[static_cast<size_t>(i)];
+    if constexpr (kIsScored) row.score = message.scores(i);
+    Record& record = RecordOf(row);
+    if (message.id_texts().empty() || message.id_texts(i).empty()) {
+      record.id = PointId(message.id_numbers(i));
+    } else {
+      VECTRON_ASSIGN_OR_RETURN(record.id, PointId::FromString(message.id_texts(i)));
+    }
+    record.version = message.versions(i);
+    if (!message.payloads().empty()) record.payload = message.payloads(i);
+    if (!message.vectors().empty()) {
+      VECTRON_RETURN_IF_ERROR(UnpackAll(message.vectors(i).vectors(), &record.vectors));
+    }
+    if (!message.order_values().empty()) {
+      record.order_value = UnpackOrderValue(message.order_values(i));
+    }
+  }
+  return OkStatus();
+}
 
-template <>
-struct Schema<GetRequest> {
-  using R = GetRequest;
-  static constexpr auto kFields = FieldsOf<R>(&R::route, &R::read, &R::ids, &R::select);
-};
+}  // namespace
 
-template <>
-struct Schema<GetResponse> {
-  using R = GetResponse;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::read_index, &R::seen_index, &R::records, &R::work_used);
-};
+void ToProto(const WriteRequest& value, peer::WriteRequest* out) {
+  Pack(value.route, out->mutable_route());
+  out->set_session(value.session.session);
+  out->set_sequence(value.session.sequence);
+  out->set_acked_below(value.session.acked_below);
+  EncodeWriteOp(value.op, out->mutable_command());
+  out->set_not_after(value.not_after);
+}
 
-template <>
-struct Schema<ScrollRequest> {
-  using R = ScrollRequest;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::route, &R::read, &R::query, &R::select, &R::page_memory_bytes_max);
-};
+Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
+  out->route = UnpackRoute(message.route());
+  out->session = {message.session(), message.sequence(), message.acked_below()};
+  VECTRON_ASSIGN_OR_RETURN(out->op, DecodeWriteOp(message.command()));
+  out->not_after = message.not_after();
+  return OkStatus();
+}
 
-template <>
-struct Schema<ScrollResponse> {
-  using R = ScrollResponse;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::read_index, &R::seen_index, &R::page, &R::work_used);
-};
+void ToProto(const WriteResult& value, peer::WriteResult* out) {
+  out->set_index(value.index.value());
+  out->set_changed_count(value.changed_count);
+}
 
-template <>
-struct Schema<CountRequest> {
-  static constexpr auto kFields =
-      FieldsOf<CountRequest>(&CountRequest::route, &CountRequest::read, &CountRequest::filter);
-};
+Status FromProto(const peer::WriteResult& message, WriteResult* out) {
+  *out = {LogIndex(message.index()), message.changed_count()};
+  return OkStatus();
+}
 
-template <>
-struct Schema<CountResponse> {
-  using R = CountResponse;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::read_index, &R::seen_index, &R::stats, &R::work_used);
-};
+void ToProto(const SearchRequest& value, peer::SearchRequest* out) {
+  PackRead(value, out);
+  PackAll(value.queries.all(), out->mutable_queries());
+  Pack(value.select, out->mutable_select());
+  out->mutable_ef_search()->Add(value.ef_search.begin(), value.ef_search.end());
+}
 
-template <>
-struct Schema<FieldAggregation> {
-  static constexpr auto kFields = FieldsOf<FieldAggregation>(
-      &FieldAggregation::path, &FieldAggregation::limit, &FieldAggregation::merges_uuids);
-};
+Status FromProto(const peer::SearchRequest& message, SearchRequest* out) {
+  VECTRON_RETURN_IF_ERROR(UnpackRead(message, out));
+  std::vector<SearchQuery> queries;
+  VECTRON_RETURN_IF_ERROR(UnpackAll(message.queries(), &queries));
+  out->queries = std::move(queries);
+  out->ef_search.assign(message.ef_search().begin(), message.ef_search().end());
+  return Unpack(message.select(), &out->select);
+}
 
-template <>
-struct Schema<SparseIndexAggregation> {
-  static constexpr auto kFields = FieldsOf<SparseIndexAggregation>(
-      &SparseIndexAggregation::vector_name, &SparseIndexAggregation::indices);
-};
+void ToProto(const SearchResponse& value, peer::SearchResponse* out) {
+  PackReadHeader(value, out->mutable_header());
+  for (const std::vector<ScoredRecord>& hits : value.results) PackRecords(hits, out->add_results());
+  PackAll(value.explanations, out->mutable_explanations());
+}
 
-template <>
-struct Schema<IdSetAggregation> {
-  static constexpr auto kFields = FieldsOf<IdSetAggregation>(&IdSetAggregation::name);
-};
+Status FromProto(const peer::SearchResponse& message, SearchResponse* out) {
+  UnpackReadHeader(message.header(), out);
+  size_t remaining = kRecordsPerMessageMax;
+  for (const peer::Records& hits : message.results()) {
+    VECTRON_RETURN_IF_ERROR(UnpackRecords(hits, &remaining, &out->results.emplace_back()));
+  }
+  return UnpackAll(message.explanations(), &out->explanations);
+}
 
-template <>
-struct Schema<AggregationQuery> {
-  static constexpr auto kFields =
-      FieldsOf<AggregationQuery>(&AggregationQuery::spec, &AggregationQuery::filter);
-};
+void ToProto(const GetRequest& value, peer::GetRequest* out) {
+  PackRead(value, out);
+  PackAll(value.ids, out->mutable_ids());
+  Pack(value.select, out->mutable_select());
+}
 
-template <>
-struct Schema<AggregationResult> {
-  static constexpr auto kFields =
-      FieldsOf<AggregationResult>(&AggregationResult::point_count, &AggregationResult::counts);
-};
+Status FromProto(const peer::GetRequest& message, GetRequest* out) {
+  VECTRON_RETURN_IF_ERROR(UnpackRead(message, out));
+  VECTRON_RETURN_IF_ERROR(UnpackAll(message.ids(), &out->ids));
+  return Unpack(message.select(), &out->select);
+}
 
-template <>
-struct Schema<AggregationRequest> {
-  using R = AggregationRequest;
-  static constexpr auto kFields = FieldsOf<R>(&R::route, &R::read, &R::query);
-};
+void ToProto(const GetResponse& value, peer::GetResponse* out) {
+  PackReadHeader(value, out->mutable_header());
+  PackRecords(value.records, out->mutable_records());
+}
 
-template <>
-struct Schema<AggregationResponse> {
-  using R = AggregationResponse;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::read_index, &R::seen_index, &R::aggregation, &R::work_used);
-};
+Status FromProto(const peer::GetResponse& message, GetResponse* out) {
+  UnpackReadHeader(message.header(), out);
+  size_t remaining = kRecordsPerMessageMax;
+  return UnpackRecords(message.records(), &remaining, &out->records);
+}
 
-template <>
-struct Schema<MarkRequest> {
-  static constexpr auto kFields =
-      FieldsOf<MarkRequest>(&MarkRequest::route, Local(&MarkRequest::deadline));
-};
+void ToProto(const ScrollRequest& value, peer::ScrollRequest* out) {
+  PackRead(value, out);
+  Pack(value.select, out->mutable_select());
+  if (value.page_memory_bytes_max.has_value()) {
+    out->set_page_memory_bytes_max(*value.page_memory_bytes_max);
+  }
+  const ScrollQuery& query = value.query;
+  if (query.from.has_value()) Pack(*query.from, out->mutable_from());
+  out->set_limit(query.limit);
+  PackFilter(query.filter, out);
+  if (query.order_by.has_value()) {
+    peer::ScrollRequest::OrderBy* order = out->mutable_order_by();
+    Pack(query.order_by->path, order->mutable_path());
+    order->set_is_descending(query.order_by->is_descending);
+    if (query.order_by->start_from.has_value()) {
+      Pack(*query.order_by->start_from, order->mutable_start_from());
+    }
+  }
+  if (query.sample_seed.has_value()) out->set_sample_seed(*query.sample_seed);
+  out->set_id_set(query.id_set);
+  out->set_explain(query.explain);
+}
 
-template <>
-struct Schema<MarkResult> {
-  static constexpr auto kFields = FieldsOf<MarkResult>(&MarkResult::index);
-};
+Status FromProto(const peer::ScrollRequest& message, ScrollRequest* out) {
+  VECTRON_RETURN_IF_ERROR(UnpackRead(message, out));
+  if (message.has_page_memory_bytes_max()) {
+    out->page_memory_bytes_max = message.page_memory_bytes_max();
+  }
+  ScrollQuery& query = out->query;
+  if (message.has_from()) VECTRON_RETURN_IF_ERROR(Unpack(message.from(), &query.from.emplace()));
+  query.limit = message.limit();
+  query.filter = UnpackFilter(message);
+  if (message.has_order_by()) {
+    OrderBy& order = query.order_by.emplace();
+    VECTRON_RETURN_IF_ERROR(Unpack(message.order_by().path(), &order.path));
+    order.is_descending = message.order_by().is_descending();
+    order.start_from = UnpackOrderValue(message.order_by().start_from());
+  }
+  if (message.has_sample_seed()) query.sample_seed = message.sample_seed();
+  query.id_set = message.id_set();
+  query.explain = message.explain();
+  return Unpack(message.select(), &out->select);
+}
 
-template <>
-struct Schema<VerifyRequest> {
-  using R = VerifyRequest;
-  static constexpr auto kFields = FieldsOf<R>(&R::route, &R::read, &R::mark);
-};
+void ToProto(const ScrollResponse& value, peer::ScrollResponse* out) {
+  PackReadHeader(value, out->mutable_header());
+  const ScrollPage& page = value.page;
+  PackRecords(page.records, out->mutable_records());
+  if (page.next.has_value()) Pack(*page.next, out->mutable_next());
+  if (page.explanation.has_value()) Pack(*page.explanation, out->mutable_explanation());
+}
 
-template <>
-struct Schema<CompactRequest> {
-  using R = CompactRequest;
-  static constexpr auto kFields = FieldsOf<R>(&R::route, &R::read, &R::mark);
-};
+Status FromProto(const peer::ScrollResponse& message, ScrollResponse* out) {
+  UnpackReadHeader(message.header(), out);
+  ScrollPage& page = out->page;
+  if (message.has_next()) VECTRON_RETURN_IF_ERROR(Unpack(message.next(), &page.next.emplace()));
+  if (message.has_explanation()) {
+    VECTRON_RETURN_IF_ERROR(Unpack(message.explanation(), &page.explanation.emplace()));
+  }
+  size_t remaining = kRecordsPerMessageMax;
+  return UnpackRecords(message.records(), &remaining, &page.records);
+}
 
-template <>
-struct Schema<CompactResult> {
-  static constexpr auto kFields = FieldsOf<CompactResult>(&CompactResult::store_bytes);
-};
+void ToProto(const CountRequest& value, peer::CountRequest* out) {
+  PackRead(value, out);
+  PackFilter(value.filter, out);
+}
 
-template <>
-struct Schema<ContentHash> {
-  using H = ContentHash;
-  static constexpr auto kFields = FieldsOf<H>(&H::point_count, &H::low, &H::high);
-};
+Status FromProto(const peer::CountRequest& message, CountRequest* out) {
+  out->filter = UnpackFilter(message);
+  return UnpackRead(message, out);
+}
 
-}  // namespace wire
+void ToProto(const ShardStats& value, peer::ShardStats* out) {
+  out->set_point_count(value.point_count);
+  out->set_indexed_vector_count(value.indexed_vector_count);
+  out->set_unindexed_vector_count(value.unindexed_vector_count);
+  out->set_index_bytes(value.index_bytes);
+  out->set_store_bytes(value.store_bytes);
+  out->set_applied(value.applied.value());
+  out->set_unindexed_payload_count(value.unindexed_payload_count);
+}
 
-VECTRON_DEFINE_CODEC(WriteRequest);
-VECTRON_DEFINE_CODEC(WriteResult);
-VECTRON_DEFINE_CODEC(SearchRequest);
-VECTRON_DEFINE_CODEC(SearchResponse);
-VECTRON_DEFINE_CODEC(GetRequest);
-VECTRON_DEFINE_CODEC(GetResponse);
-VECTRON_DEFINE_CODEC(ScrollRequest);
-VECTRON_DEFINE_CODEC(ScrollResponse);
-VECTRON_DEFINE_CODEC(CountRequest);
-VECTRON_DEFINE_CODEC(CountResponse);
-VECTRON_DEFINE_CODEC(AggregationRequest);
-VECTRON_DEFINE_CODEC(AggregationResponse);
-VECTRON_DEFINE_CODEC(CompactRequest);
-VECTRON_DEFINE_CODEC(CompactResult);
-VECTRON_DEFINE_CODEC(MarkRequest);
-VECTRON_DEFINE_CODEC(MarkResult);
-VECTRON_DEFINE_CODEC(VerifyRequest);
-VECTRON_DEFINE_CODEC(ContentHash);
+Status FromProto(const peer::ShardStats& message, ShardStats* out) {
+  *out = {.point_count = message.point_count(),
+          .indexed_vector_count = message.indexed_vector_count(),
+          .unindexed_vector_count = message.unindexed_vector_count(),
+          .index_bytes = message.index_bytes(),
+          .store_bytes = message.store_bytes(),
+          .applied = LogIndex(message.applied()),
+          .unindexed_payload_count = message.unindexed_payload_count()};
+  return OkStatus();
+}
+
+void ToProto(const CountResponse& value, peer::CountResponse* out) {
+  PackReadHeader(value, out->mutable_header());
+  ToProto(value.stats, out->mutable_stats());
+}
+
+Status FromProto(const peer::CountResponse& message, CountResponse* out) {
+  UnpackReadHeader(message.header(), out);
+  return FromProto(message.stats(), &out->stats);
+}
+
+void ToProto(const AggregationRequest& value, peer::AggregationRequest* out) {
+  PackRead(value, out);
+  PackFilter(value.query.filter, out);
+  if (const auto* field = std::get_if<FieldAggregation>(&value.query.spec)) {
+    Pack(field->path, out->mutable_field()->mutable_path());
+    out->mutable_field()->set_limit(field->limit);
+    out->mutable_field()->set_merges_uuids(field->merges_uuids);
+  } else if (const auto* sparse = std::get_if<SparseIndexAggregation>(&value.query.spec)) {
+    peer::AggregationRequest::SparseIndex* spec = out->mutable_sparse_index();
+    spec->set_vector_name(sparse->vector_name);
+    spec->mutable_indices()->Add(sparse->indices.begin(), sparse->indices.end());
+  } else {
+    out->mutable_id_set()->set_name(std::get<IdSetAggregation>(value.query.spec).name);
+  }
+}
+
+Status FromProto(const peer::AggregationRequest& message, AggregationRequest* out) {
+  VECTRON_RETURN_IF_ERROR(UnpackRead(message, out));
+  out->query.filter = UnpackFilter(message);
+  switch (message.spec_case()) {
+    case peer::AggregationRequest::kField: {
+      auto& field = out->query.spec.emplace<FieldAggregation>();
+      field.limit = message.field().limit();
+      field.merges_uuids = message.field().merges_uuids();
+      return Unpack(message.field().path(), &field.path);
+    }
+    case peer::AggregationRequest::kSparseIndex: {
+      const peer::AggregationRequest::SparseIndex& spec = message.sparse_index();
+      out->query.spec = SparseIndexAggregation{spec.vector_name(),
+                                               {spec.indices().begin(), spec.indices().end()}};
+      return OkStatus();
+    }
+    case peer::AggregationRequest::kIdSet:
+      out->query.spec = IdSetAggregation{message.id_set().name()};
+      return OkStatus();
+    case peer::AggregationRequest::SPEC_NOT_SET:
+      break;
+  }
+  return InvalidArgument("unknown aggregation");
+}
+
+void ToProto(const AggregationResponse& value, peer::AggregationResponse* out) {
+  PackReadHeader(value, out->mutable_header());
+  out->set_point_count(value.aggregation.point_count);
+  for (const auto& [key, count] : value.aggregation.counts) {
+    peer::AggregationResponse::Count* entry = out->add_counts();
+    entry->set_count(count);
+    if (const auto* text = std::get_if<std::string>(&key)) {
+      entry->set_text(*text);
+    } else if (const auto* integer = std::get_if<int64_t>(&key)) {
+      entry->set_integer(*integer);
+    } else if (const auto* large = std::get_if<uint64_t>(&key)) {
+      entry->set_unsigned_integer(*large);
+    } else {
+      entry->set_boolean(std::get<bool>(key));
+    }
+  }
+}
+
+Status FromProto(const peer::AggregationResponse& message, AggregationResponse* out) {
+  UnpackReadHeader(message.header(), out);
+  out->aggregation.point_count = message.point_count();
+  auto& counts = out->aggregation.counts;
+  counts.reserve(static_cast<size_t>(message.counts_size()));
+  for (const peer::AggregationResponse::Count& entry : message.counts()) {
+    if (entry.has_text()) {
+      counts.emplace_back(entry.text(), entry.count());
+    } else if (entry.has_integer()) {
+      counts.emplace_back(entry.integer(), entry.count());
+    } else if (entry.has_unsigned_integer()) {
+      counts.emplace_back(entry.unsigned_integer(), entry.count());
+    } else if (entry.has_boolean()) {
+      counts.emplace_back(entry.boolean(), entry.count());
+    } else {
+      return InvalidArgument("unknown type of aggregated value");
+    }
+  }
+  return OkStatus();
+}
+
+void ToProto(const MarkRequest& value, peer::MarkRequest* out) {
+  Pack(value.route, out->mutable_route());
+}
+
+Status FromProto(const peer::MarkRequest& message, MarkRequest* out) {
+  out->route = UnpackRoute(message.route());
+  return OkStatus();
+}
+
+void ToProto(const MarkResult& value, peer::MarkResult* out) {
+  out->set_index(value.index.value());
+}
+
+Status FromProto(const peer::MarkResult& message, MarkResult* out) {
+  out->index = LogIndex(message.index());
+  return OkStatus();
+}
+
+void ToProto(const VerifyRequest& value, peer::VerifyRequest* out) {
+  PackRead(value, out);
+  out->set_mark(value.mark.value());
+}
+
+Status FromProto(const peer::VerifyRequest& message, VerifyRequest* out) {
+  out->mark = LogIndex(message.mark());
+  return UnpackRead(message, out);
+}
+
+void ToProto(const ContentHash& value, peer::ContentHash* out) {
+  out->set_point_count(value.point_count);
+  out->set_low(value.low);
+  out->set_high(value.high);
+}
+
+Status FromProto(const peer::ContentHash& message, ContentHash* out) {
+  *out = {.point_count = message.point_count(), .low = message.low(), .high = message.high()};
+  return OkStatus();
+}
+
+void ToProto(const CompactRequest& value, peer::CompactRequest* out) {
+  PackRead(value, out);
+  out->set_mark(value.mark.value());
+}
+
+Status FromProto(const peer::CompactRequest& message, CompactRequest* out) {
+  out->mark = LogIndex(message.mark());
+  return UnpackRead(message, out);
+}
+
+void ToProto(const CompactResult& value, peer::CompactResult* out) {
+  out->set_store_bytes(value.store_bytes);
+}
+
+Status FromProto(const peer::CompactResult& message, CompactResult* out) {
+  out->store_bytes = message.store_bytes();
+  return OkStatus();
+}
 
 }  // namespace vectron::cluster

@@ -17,6 +17,14 @@ constexpr std::chrono::seconds kProbeTimeout{2};
 // Modeled on the indirect probes of SWIM (Das, Gupta and Motivala, 2002, section 3.1).
 constexpr size_t kProbesPerRound = 3;
 
+// Wraps `done` in a callback that takes the relay's response.
+Callback<ForwardResponse> Unwrapping(Callback<std::string> done) {
+  return [done = std::move(done)](StatusOr<ForwardResponse> forwarded) mutable {
+    if (!forwarded.ok()) return done(forwarded.status());
+    done(std::move(forwarded->response));
+  };
+}
+
 }  // namespace
 
 void PeerChannel::Call(const PeerCallOptions& options, std::string request,
@@ -33,7 +41,7 @@ void PeerChannel::Call(const PeerCallOptions& options, std::string request,
   channels_.Call(route->relay.get(), forward,
                  ForwardRequest{node_, route->store, std::string(options.method),
                                 std::move(request), options.is_change},
-                 std::move(done));
+                 Unwrapping(std::move(done)));
 }
 
 StatusOr<PeerChannel::Route> PeerChannel::CurrentRoute() {
@@ -87,7 +95,7 @@ void PeerChannel::Probe(const Channel& relay, StoreId store) {
                  {.method = kForwardMethod, .deadline = SystemClock().Now() + kProbeTimeout},
                  ForwardRequest{node_, store, std::string(IdentityService::kMethod),
                                 channels_.identity().EncodeIntroduction("")},
-                 std::move(done));
+                 Unwrapping(std::move(done)));
 }
 
 }  // namespace vectron::cluster

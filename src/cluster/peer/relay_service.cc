@@ -3,29 +3,39 @@
 #include <memory>
 #include <utility>
 
-#include "cluster/peer/wire_value.h"
-
 namespace vectron::cluster {
-namespace wire {
 
-template <>
-struct Schema<ForwardRequest> {
-  using R = ForwardRequest;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::node, &R::store, &R::method, &R::request, &R::is_change);
-};
+void ToProto(const ForwardRequest& value, peer::ForwardRequest* out) {
+  out->set_node(value.node.value());
+  out->set_store(value.store.value());
+  out->set_method(value.method);
+  out->set_request(value.request);
+  out->set_is_change(value.is_change);
+}
 
-}  // namespace wire
+Status FromProto(const peer::ForwardRequest& message, ForwardRequest* out) {
+  *out = {NodeId(message.node()), StoreId(message.store()), message.method(), message.request(),
+          message.is_change()};
+  return OkStatus();
+}
 
-VECTRON_DEFINE_CODEC(ForwardRequest);
+void ToProto(const ForwardResponse& value, peer::ForwardResponse* out) {
+  out->set_response(value.response);
+}
+
+Status FromProto(const peer::ForwardResponse& message, ForwardResponse* out) {
+  out->response = message.response();
+  return OkStatus();
+}
 
 RelayService::RelayService(PeerChannels* channels, const PeerDirectory* directory)
-    : ValueService("vectron.internal.Relay"), channels_(*channels), directory_(*directory) {
-  AddCall<ForwardRequest, std::string>(
+    : ValueService("vectron.peer.Relay"), channels_(*channels), directory_(*directory) {
+  AddCall<ForwardRequest, ForwardResponse>(
       "Forward", [this](auto* call, ForwardRequest request) { Forward(call, std::move(request)); });
 }
 
-void RelayService::Forward(ValueCall<ForwardRequest, std::string>* call, ForwardRequest request) {
+void RelayService::Forward(ValueCall<ForwardRequest, ForwardResponse>* call,
+                           ForwardRequest request) {
   if (request.method == kForwardMethod) {
     return call->Finish(InvalidArgument("a call is forwarded at most once"));
   }
@@ -37,10 +47,12 @@ void RelayService::Forward(ValueCall<ForwardRequest, std::string>* call, Forward
   if (!channel.ok()) return call->Finish(channel.status());
   // The outgoing call refers to its method name until it ends.
   const auto method = std::make_shared<const std::string>(std::move(request.method));
-  channels_.CallBytes(
-      channel->get(), {*method, call->deadline(), &call->cancelled(), request.is_change},
-      std::move(request.request),
-      [call, method](const StatusOr<std::string>& response) { call->Finish(response); });
+  channels_.CallBytes(channel->get(),
+                      {*method, call->deadline(), &call->cancelled(), request.is_change},
+                      std::move(request.request), [call, method](StatusOr<std::string> response) {
+                        if (!response.ok()) return call->Finish(response.status());
+                        call->Finish(ForwardResponse{*std::move(response)});
+                      });
 }
 
 }  // namespace vectron::cluster

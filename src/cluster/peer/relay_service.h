@@ -4,15 +4,16 @@
 #include <string_view>
 
 #include "base/ids.h"
+#include "cluster/peer/convert.h"
 #include "cluster/peer/peer_channels.h"
 #include "cluster/peer/peer_directory.h"
 #include "cluster/peer/value_call.h"
+#include "vectron/peer/worker.pb.h"
 
 namespace vectron::cluster {
 
-inline constexpr std::string_view kForwardMethod = "/vectron.internal.Relay/Forward";
+inline constexpr std::string_view kForwardMethod = "/vectron.peer.Relay/Forward";
 
-// The request of kForwardMethod. The response is a string with the target's serialized response.
 struct ForwardRequest {
   NodeId node;
   StoreId store;  // Needed because node ids are not unique across clusters.
@@ -20,6 +21,13 @@ struct ForwardRequest {
   std::string request;  // Serialized.
   bool is_change = false;
 };
+
+struct ForwardResponse {
+  std::string response;  // Serialized.
+};
+
+VECTRON_DECLARE_PROTO(ForwardRequest, peer::ForwardRequest);
+VECTRON_DECLARE_PROTO(ForwardResponse, peer::ForwardResponse);
 
 // Forwards unary calls for nodes that cannot reach their target directly (see PeerChannel). A call
 // takes at most one extra hop and keeps its deadline, its cancellation and the distinction between
@@ -30,7 +38,7 @@ class RelayService final : public ValueService {
   RelayService(PeerChannels* channels, const PeerDirectory* directory);
 
  private:
-  void Forward(ValueCall<ForwardRequest, std::string>* call, ForwardRequest request);
+  void Forward(ValueCall<ForwardRequest, ForwardResponse>* call, ForwardRequest request);
 
   PeerChannels& channels_;
   const PeerDirectory& directory_;

@@ -2,16 +2,18 @@
 
 #include <utility>
 
+#include "cluster/peer/convert_worker.h"
+
 namespace vectron::cluster {
 
 WorkerService::WorkerService(const HelloService* hello)
-    : ValueService("vectron.internal.Worker"), hello_(*hello) {
+    : ValueService("vectron.peer.Worker"), hello_(*hello) {
   Add("Write", &WorkerApi::Write);
   Add("Search", &WorkerApi::Search);
   Add("Get", &WorkerApi::Get);
   Add("Scroll", &WorkerApi::Scroll);
   Add("Count", &WorkerApi::Count);
-  Add("Tally", &WorkerApi::Aggregate);
+  Add("Aggregate", &WorkerApi::Aggregate);
   Add("Compact", &WorkerApi::Compact);
   Add("Mark", &WorkerApi::Mark);
   Add("Verify", &WorkerApi::Verify);

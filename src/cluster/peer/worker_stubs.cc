@@ -2,6 +2,7 @@
 
 #include <utility>
 
+#include "cluster/peer/convert_worker.h"
 #include "cluster/peer/peer_channel.h"
 
 namespace vectron::cluster {
@@ -12,37 +13,33 @@ class WorkerStubs::Stub final : public WorkerApi {
       : channel_(std::make_shared<PeerChannel>(&stubs->channels_, &stubs->directory_, node)) {}
 
   void Write(WriteRequest request, Callback<WriteResult> done) override {
-    Call({.method = "/vectron.internal.Worker/Write",
-          .deadline = request.deadline,
-          .is_change = true},
+    Call({.method = "/vectron.peer.Worker/Write", .deadline = request.deadline, .is_change = true},
          request, std::move(done));
   }
   void Search(SearchRequest request, Callback<SearchResponse> done) override {
-    Read("/vectron.internal.Worker/Search", request, std::move(done));
+    Read("/vectron.peer.Worker/Search", request, std::move(done));
   }
   void Get(GetRequest request, Callback<GetResponse> done) override {
-    Read("/vectron.internal.Worker/Get", request, std::move(done));
+    Read("/vectron.peer.Worker/Get", request, std::move(done));
   }
   void Scroll(ScrollRequest request, Callback<ScrollResponse> done) override {
-    Read("/vectron.internal.Worker/Scroll", request, std::move(done));
+    Read("/vectron.peer.Worker/Scroll", request, std::move(done));
   }
   void Count(CountRequest request, Callback<CountResponse> done) override {
-    Read("/vectron.internal.Worker/Count", request, std::move(done));
+    Read("/vectron.peer.Worker/Count", request, std::move(done));
   }
   void Aggregate(AggregationRequest request, Callback<AggregationResponse> done) override {
-    Read("/vectron.internal.Worker/Tally", request, std::move(done));
+    Read("/vectron.peer.Worker/Aggregate", request, std::move(done));
   }
   void Mark(MarkRequest request, Callback<MarkResult> done) override {
-    Call({.method = "/vectron.internal.Worker/Mark",
-          .deadline = request.deadline,
-          .is_change = true},
+    Call({.method = "/vectron.peer.Worker/Mark", .deadline = request.deadline, .is_change = true},
          request, std::move(done));
   }
   void Compact(CompactRequest request, Callback<CompactResult> done) override {
-    Read("/vectron.internal.Worker/Compact", request, std::move(done));
+    Read("/vectron.peer.Worker/Compact", request, std::move(done));
   }
   void Verify(VerifyRequest request, Callback<ContentHash> done) override {
-    Read("/vectron.internal.Worker/Verify", request, std::move(done));
+    Read("/vectron.peer.Worker/Verify", request, std::move(done));
   }
 
  private:

@@ -43,7 +43,6 @@ class ValueFiller {
   void Fill(cluster::ReplicaState* value) { FillEnum(value, 1, 3); }
   void Fill(FenceScope* value) { FillEnum(value, 0, 4); }
   void Fill(cluster::NodeState* value) { FillEnum(value, 1, 3); }
-  void Fill(PayloadPath::Step::Kind* value) { FillEnum(value, 0, 2); }
   void Fill(PayloadType* value) { FillEnum(value, 1, 8); }
   void Fill(Tokenizer* value) { FillEnum(value, 1, 4); }
   void Fill(MemoryPlacement* value) { FillEnum(value, 1, 3); }
@@ -91,6 +90,23 @@ class ValueFiller {
     std::vector<SearchQuery> created;
     Fill(&created);
     *queries = std::move(created);
+  }
+  void Fill(PayloadPath* path) {
+    const char* const kPaths[] = {"a", "a.b[]", "\"first name\"[3].c"};
+    *path = *PayloadPath::Parse(kPaths[random_.Below(std::size(kPaths))]);
+  }
+  // Produces the form of a point in a write. See EncodeWriteOp.
+  void Fill(Point* point) {
+    FillFields(point);
+    for (NamedVector& vector : point->vectors) {
+      vector.name += 'v';
+      vector.vector_count = 0;
+    }
+    if (random_.Below(2) == 0) Fill(&point->vectors.emplace(point->vectors.begin())->values);
+  }
+  void Fill(model::SearchParams* params) {
+    params->set_ef(static_cast<uint32_t>(AnyNumber()));
+    if (random_.Below(2) == 0) params->set_score_threshold(0);
   }
   // These fields are not serialized.
   void Fill(Deadline*) {}
@@ -158,6 +174,9 @@ bool Same(const std::variant<Ts...>& a, const std::variant<Ts...>& b) {
 template <typename T>
 bool Same(const std::shared_ptr<const T>& a, const std::shared_ptr<const T>& b) {
   return Same(*a, *b);
+}
+inline bool Same(const model::SearchParams& a, const model::SearchParams& b) {
+  return a.SerializeAsString() == b.SerializeAsString();
 }
 inline bool Same(const cluster::SharedQueries& a, const cluster::SharedQueries& b) {
   return Same(a.all(), b.all());
