@@ -123,7 +123,7 @@ struct CountRequest {
   ShardRoute route;
   ReadOptions read;
   // Same format as in SearchQuery. If set, the response's point_count counts only matching points.
-  std::string filter = {};
+  FilterRef filter = {};
 };
 
 struct CountResponse {

@@ -21,7 +21,6 @@ vectron_library(vectron_gateway
     query/mmr.cc
     query/query_dispatch.cc
     query/query_executor.cc
-    query/query_filter.cc
     query/query_plan.cc
     query/vector_lookup.cc
     read_requests.cc

@@ -27,7 +27,7 @@ class AggregationOperation : public OperationBase {
   }
   void Send(cluster::WorkerApi& worker, const Part<AggregationOperation>& part, Deadline deadline,
             Callback<cluster::AggregationResponse> done) const;
-  size_t BytesPerShard() const { return query_.filter.size(); }
+  size_t BytesPerShard() const { return query_.filter.ByteSize(); }
   void Finish(Core& core, const std::vector<Part<AggregationOperation>*>& parts);
   void Fail(Core&, Status status) { reply_(std::move(status)); }
 

@@ -15,7 +15,7 @@ namespace vectron::gateway {
 // (see WriteByFilter).
 struct WriteRequest {
   WriteOp op;
-  std::string filter = {};
+  FilterRef filter = {};
 };
 void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
               RequestOptions options, Callback<WriteReport> done);

@@ -43,7 +43,7 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
   probe.catalog = snapshot;
   RunOperation(
       core,
-      StatsOperation(name, "", std::move(probe),
+      StatsOperation(name, FilterRef(), std::move(probe),
                      [snapshot, done = std::move(done)](const StatusOr<CollectionReport>&) mutable {
                        done(!snapshot->FindUnconfirmed().has_value());
                      }));

@@ -37,12 +37,17 @@ Status ChargeDecoded(size_t bytes) {
   return scope->memory_->budget()->Check();
 }
 
-Status ChargeDecodedFilter(std::string_view json) {
+StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax) {
   // Each listed value and each further step of a path follows one of these characters.
   constexpr size_t kItemBytes = 64;
   const size_t item_count = std::count_if(json.begin(), json.end(),
                                           [](char c) { return c == ',' || c == '.' || c == '['; });
-  return ChargeDecoded(json.size() + item_count * kItemBytes);
+  const size_t estimate = json.size() + item_count * kItemBytes;
+  VECTRON_RETURN_IF_ERROR(ChargeDecoded(estimate));
+  VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ParseFilterJson(json, syntax));
+  VECTRON_RETURN_IF_ERROR(
+      ChargeDecoded(std::max(filter.shape().memory_bytes, estimate) - estimate));
+  return filter;
 }
 
 Status ChargeDecodedEmbedding(std::string_view text, size_t term_count) {

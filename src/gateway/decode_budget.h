@@ -5,6 +5,7 @@
 #include <string_view>
 
 #include "base/budget.h"
+#include "model/payload/filter_json.h"
 #include "model/payload/path.h"
 
 namespace vectron::gateway {
@@ -50,8 +51,8 @@ auto RunDecoder(Body&& body) -> decltype(body()) {
   return RunWithBudget(DecodeScope::CurrentBudget(), body);
 }
 
-// Charges an estimate of what parsing this filter allocates.
-Status ChargeDecodedFilter(std::string_view json);
+// ParseFilterJson, with an estimate of what it allocates charged.
+StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax);
 
 // Charges the amount by which a sparse vector of `term_count` terms is larger than its text.
 Status ChargeDecodedEmbedding(std::string_view text, size_t term_count);

@@ -15,7 +15,7 @@
 #include "gateway/catalog_snapshot.h"
 #include "gateway/merge.h"
 #include "gateway/partial_write.h"
-#include "model/payload/json_writer.h"
+#include "model/payload/filter_ref.h"
 
 namespace vectron::gateway {
 namespace {
@@ -29,7 +29,7 @@ constexpr int kConflictsMax = 100;
 // in flight at a time, and the thread that delivers its response issues the next one.
 class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
  public:
-  FilteredWrite(Gateway* gateway, std::string collection, WriteOp op, std::string filter,
+  FilteredWrite(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
                 RequestOptions options, Callback<WriteReport> done)
       : gateway_(*gateway),
         collection_(std::move(collection)),
@@ -52,8 +52,9 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     ScrollQuery query{from_, kPagePoints, filter_};
     if (!retry_ids_.empty()) {
       retry_batch_size_ = std::min(retry_batch_size_, retry_ids_.size());
-      query = {std::nullopt, kPagePoints,
-               FilterFor(std::span(retry_ids_).first(retry_batch_size_))};
+      // Restricted to these ids, the filter is cheap to evaluate.
+      const auto ids = std::span(retry_ids_).first(retry_batch_size_);
+      query = {std::nullopt, kPagePoints, AllOf(WithIds({ids.begin(), ids.end()}), filter_)};
     }
     gateway_.Scroll(collection_, std::move(query), {}, options_,
                     [self = shared_from_this()](StatusOr<RecordsReport> page) {
@@ -76,16 +77,6 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     }
     std::erase_if(page_.records,
                   [this](const Record& record) { return committed_.contains(record.id); });
-  }
-
-  // Returns the filter restricted to `ids`, which is cheap to evaluate.
-  std::string FilterFor(std::span<const PointId> ids) const {
-    std::string out;
-    JsonWriter json(&out);
-    json.Begin('{').Key("must").Begin('[').Begin('{').Key("has_id").Begin('[');
-    for (const PointId& id : ids) json.Value(id);
-    json.End(']').End('}').Raw(filter_).End(']').End('}');
-    return out;
   }
 
   void Write() {
@@ -177,7 +168,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   const std::string collection_;
   const RequestOptions options_;
   const WriteOp op_;
-  const std::string filter_;
+  const FilterRef filter_;
   Callback<WriteReport> done_;
   std::atomic<int> calls_{0};       // Pending calls, including the one that Run is issuing.
   std::optional<PointId> from_;     // The start of the next page.
@@ -194,7 +185,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
 
 }  // namespace
 
-void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, std::string filter,
+void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, FilterRef filter,
                    RequestOptions options, Callback<WriteReport> done) {
   // Each page is a separate write.
   options.write_session = {};

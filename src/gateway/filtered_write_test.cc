@@ -5,6 +5,7 @@
 
 #include "gateway/batch_write.h"
 #include "gateway/testing/gateway_fixture.h"
+#include "model/testing/json_filter.h"
 
 namespace vectron::gateway {
 namespace {
@@ -18,7 +19,7 @@ void ExpectPartial(const Status& status, uint64_t changed_count) {
 
 class FilteredWriteTest : public GatewayFixture {
  protected:
-  StatusOr<WriteReport> WriteWhere(const std::string& filter, WriteOp op) {
+  StatusOr<WriteReport> WriteWhere(const FilterRef& filter, WriteOp op) {
     return Await<WriteReport>([&](auto done) {
       WriteByFilter(gateway_.get(), kName, std::move(op), filter, {}, std::move(done));
     });
@@ -28,18 +29,18 @@ class FilteredWriteTest : public GatewayFixture {
 TEST_F(FilteredWriteTest, WritesAllMatchingPointsInPages) {
   Create(Config(2));
   ASSERT_TRUE(Write(Line(0, 5'000)).ok());
-  const std::string small = R"({"must":{"key":"n","range":{"lt":3500}}})";
+  const FilterRef small = JsonFilter(R"({"must":{"key":"n","range":{"lt":3500}}})");
   const auto changed = WriteWhere(small, OverwritePayload{{}, R"({"n":1,"new":true})"});
   ASSERT_TRUE(changed.ok()) << changed.status();
   EXPECT_EQ(changed->changed_count, 3'500u);
   EXPECT_EQ(changed->token.seen.size(), 2u);
   const auto deleted =
-      WriteWhere(R"({"must":{"key":"new","match":{"value":true}}})", DeletePoints{});
+      WriteWhere(JsonFilter(R"({"must":{"key":"new","match":{"value":true}}})"), DeletePoints{});
   ASSERT_TRUE(deleted.ok()) << deleted.status();
   EXPECT_EQ(deleted->changed_count, 3'500u);
   EXPECT_EQ(Count(), 1'500u);
-  EXPECT_EQ(WriteWhere("{}", DeletePoints{})->changed_count, 1'500u);
-  EXPECT_EQ(WriteWhere("{}", DeletePoints{})->changed_count, 0u);
+  EXPECT_EQ(WriteWhere(MatchAll(), DeletePoints{})->changed_count, 1'500u);
+  EXPECT_EQ(WriteWhere(MatchAll(), DeletePoints{})->changed_count, 0u);
 }
 
 TEST_F(FilteredWriteTest, RetryAfterAConflictCountsEachPointOnce) {
@@ -51,8 +52,8 @@ TEST_F(FilteredWriteTest, RetryAfterAConflictCountsEachPointOnce) {
       ASSERT_TRUE(Write(OverwritePayload{{PointId(3)}, payload}).ok());
     });
     // The new payload matches too, so the retry finds the points that are already written.
-    const auto report =
-        WriteWhere(R"({"must":{"key":"n","range":{"lt":50}}})", OverwritePayload{{}, R"({"n":1})"});
+    const auto report = WriteWhere(JsonFilter(R"({"must":{"key":"n","range":{"lt":50}}})"),
+                                   OverwritePayload{{}, R"({"n":1})"});
     ASSERT_TRUE(report.ok()) << report.status();
     EXPECT_EQ(report->changed_count, still_matches ? 10u : 9u);
   }
@@ -61,8 +62,9 @@ TEST_F(FilteredWriteTest, RetryAfterAConflictCountsEachPointOnce) {
 TEST_F(FilteredWriteTest, StopsAtFirstError) {
   Create(Config(1));
   ASSERT_TRUE(Write(Line(0, 10)).ok());
-  EXPECT_EQ(ReasonOf(WriteWhere("{", DeletePoints{}).status()), Reason::kInvalidArgument);
-  const auto rejected = WriteWhere("{}", ClearPayload{});  // Not supported by FakeCluster.
+  EXPECT_EQ(ReasonOf(WriteWhere(WithField("a..b"), DeletePoints{}).status()),
+            Reason::kInvalidArgument);
+  const auto rejected = WriteWhere(MatchAll(), ClearPayload{});  // Not supported by FakeCluster.
   EXPECT_EQ(ReasonOf(rejected.ok() ? rejected->status : rejected.status()), Reason::kUnsupported);
   EXPECT_EQ(Count(), 10u);
 }
@@ -96,7 +98,7 @@ TEST_F(FilteredWriteTest, ReportsPartialOnlyIfDataChanged) {
 TEST_F(FilteredWriteTest, RejectsWriteSession) {
   Create(Config(1));
   const auto report = Await<WriteReport>([&](auto done) {
-    RunWrite(gateway_.get(), kName, {DeletePoints{}, "{}"},
+    RunWrite(gateway_.get(), kName, {DeletePoints{}, MatchAll()},
              {.write_session = {.session = 1, .sequence = 1}}, std::move(done));
   });
   EXPECT_EQ(ReasonOf(report.status()), Reason::kInvalidArgument);

@@ -48,7 +48,7 @@ class GatewayImpl final : public Gateway {
            Callback<RecordsReport> done) override;
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
               Callback<RecordsReport> done) override;
-  void Count(std::string collection, std::string filter, RequestOptions options,
+  void Count(std::string collection, FilterRef filter, RequestOptions options,
              Callback<CountReport> done) override;
   void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                  Callback<AggregationReport> done) override;
@@ -257,7 +257,8 @@ void GatewayImpl::Describe(const std::string& name, RequestOptions options,
         }
         // Statistics are available without a quorum.
         options.consistency = Consistency::kEventual;
-        RunOperation(&core_, StatsOperation(name, "", std::move(options), std::move(reply)));
+        RunOperation(&core_,
+                     StatsOperation(name, FilterRef(), std::move(options), std::move(reply)));
       });
 }
 
@@ -313,7 +314,7 @@ void GatewayImpl::Scroll(std::string collection, ScrollQuery query, Select selec
                                std::move(options), Metered(Operation::kScroll, std::move(done))));
 }
 
-void GatewayImpl::Count(std::string collection, std::string filter, RequestOptions options,
+void GatewayImpl::Count(std::string collection, FilterRef filter, RequestOptions options,
                         Callback<CountReport> done) {
   options.deadline = ReadDeadline(options.deadline);
   RunOperation(

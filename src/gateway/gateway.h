@@ -193,8 +193,7 @@ class Gateway {
                    RequestOptions options, Callback<RecordsReport> done) = 0;
   virtual void Scroll(std::string collection, ScrollQuery query, Select select,
                       RequestOptions options, Callback<RecordsReport> done) = 0;
-  // `filter` has the format of SearchQuery::filter.
-  virtual void Count(std::string collection, std::string filter, RequestOptions options,
+  virtual void Count(std::string collection, FilterRef filter, RequestOptions options,
                      Callback<CountReport> done) = 0;
 
   virtual void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,

@@ -273,7 +273,7 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
   EXPECT_LT(report->stats.point_count, 30u);
   // Count fails instead of returning a total over the remaining shards.
   cluster_.Inject(corrupt_shard, {MakeError(Reason::kCorruption, "a file is corrupt")});
-  const auto count = [&](auto done) { gateway_->Count(kName, "", {}, std::move(done)); };
+  const auto count = [&](auto done) { gateway_->Count(kName, {}, {}, std::move(done)); };
   EXPECT_EQ(ReasonOf(Await<CountReport>(count).status()), Reason::kCorruption);
   // A transient error fails the request instead of being listed as a failed shard.
   cluster_.Inject(corrupt_shard, {MakeError(Reason::kOverloaded, "busy")});
@@ -283,7 +283,7 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
 TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
   StartingGateway front;
   const auto count = [&] {
-    return Await<CountReport>([&](auto done) { front.Count(kName, "", {}, std::move(done)); });
+    return Await<CountReport>([&](auto done) { front.Count(kName, {}, {}, std::move(done)); });
   };
   const Status early = count().status();
   EXPECT_EQ(ReasonOf(early), Reason::kStarting);

@@ -19,7 +19,7 @@ inline size_t MemoryBytes(const QueryVector& vector) {
 }
 
 inline size_t MemoryBytes(const SearchQuery& query) {
-  size_t bytes = query.filter.size() + query.vector.size() * sizeof(float) +
+  size_t bytes = query.filter.ByteSize() + query.vector.size() * sizeof(float) +
                  query.indices.size() * sizeof(uint32_t);
   if (!query.examples.has_value()) return bytes;
   for (const QueryVector& vector : query.examples->positives) bytes += MemoryBytes(vector);

@@ -255,7 +255,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
   std::vector<SearchQuery> changed;
   for (size_t i = 0; i < queries_.size(); ++i) {
     if (queries_[i].filter.empty()) continue;
-    std::string filter = queries_[i].filter;
+    FilterRef filter = queries_[i].filter;
     if (!AddIndexOptions(collection->payload_schema, &filter)) continue;
     if (changed.empty()) changed = queries_.all();
     changed[i].filter = std::move(filter);
@@ -554,7 +554,7 @@ void ScrollOperation::FinishOrdered(Core& core, CollectionId id,
                                                   attempt_, std::move(report), std::move(reply_)}));
 }
 
-StatsOperation::StatsOperation(std::string collection, std::string filter, RequestOptions options,
+StatsOperation::StatsOperation(std::string collection, FilterRef filter, RequestOptions options,
                                Callback<CollectionReport> done)
     : OperationBase{std::move(collection), std::move(options)},
       filter_(std::move(filter)),

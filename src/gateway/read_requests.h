@@ -150,7 +150,7 @@ class ScrollOperation : public OperationBase {
   }
   void Send(cluster::WorkerApi& worker, const Part<ScrollOperation>& part, Deadline deadline,
             Callback<cluster::ScrollResponse> done) const;
-  size_t BytesPerShard() const { return query_.filter.size() + MemoryBytes(select_); }
+  size_t BytesPerShard() const { return query_.filter.ByteSize() + MemoryBytes(select_); }
   void Finish(Core& core, const std::vector<Part<ScrollOperation>*>& parts);
   void Fail(Core&, Status status) { reply_(std::move(status)); }
 
@@ -175,12 +175,12 @@ class StatsOperation : public OperationBase {
   using Response = cluster::CountResponse;
   static constexpr bool kIsWrite = false;
 
-  // `filter` has the format of SearchQuery::filter and affects only the point count.
-  StatsOperation(std::string collection, std::string filter, RequestOptions options,
+  // `filter` affects only the point count.
+  StatsOperation(std::string collection, FilterRef filter, RequestOptions options,
                  Callback<CollectionReport> done);
 
   Status Validate(const cluster::CollectionInfo&, const Limits&) const {
-    return ParseFilter(filter_).status();
+    return CheckFilterShape(filter_.shape());
   }
   void Begin(Core&, const CollectionView& collection) {
     collection_ = collection;
@@ -194,14 +194,14 @@ class StatsOperation : public OperationBase {
   }
   void Send(cluster::WorkerApi& worker, const Part<StatsOperation>& part, Deadline deadline,
             Callback<cluster::CountResponse> done) const;
-  size_t BytesPerShard() const { return filter_.size(); }
+  size_t BytesPerShard() const { return filter_.ByteSize(); }
   void Finish(Core& core, const std::vector<Part<StatsOperation>*>& parts);
   void Fail(Core&, Status status) { done_(std::move(status)); }
 
  private:
   CollectionView collection_;
-  std::string filter_;
-  std::string sent_filter_;  // With the current attempt's index options.
+  FilterRef filter_;
+  FilterRef sent_filter_;  // With the current attempt's index options.
   Callback<CollectionReport> done_;
 };
 

@@ -94,7 +94,7 @@ void StartingGateway::Scroll(std::string collection, ScrollQuery query, Select s
   }
 }
 
-void StartingGateway::Count(std::string collection, std::string filter, RequestOptions options,
+void StartingGateway::Count(std::string collection, FilterRef filter, RequestOptions options,
                             Callback<CountReport> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {
     gateway->Count(std::move(collection), std::move(filter), std::move(options), std::move(done));

@@ -36,7 +36,7 @@ class StartingGateway final : public Gateway {
            Callback<RecordsReport> done) override;
   void Scroll(std::string collection, ScrollQuery query, Select select, RequestOptions options,
               Callback<RecordsReport> done) override;
-  void Count(std::string collection, std::string filter, RequestOptions options,
+  void Count(std::string collection, FilterRef filter, RequestOptions options,
              Callback<CountReport> done) override;
   void Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                  Callback<AggregationReport> done) override;

@@ -191,10 +191,10 @@ Status StrictModeCheck::Params(uint32_t ef, bool exact) const {
   return AtMost(mode_.search_max_hnsw_ef, ef, "hnsw_ef");
 }
 
-Status StrictModeCheck::FilterWithin(const std::string& filter,
+Status StrictModeCheck::FilterWithin(const FilterRef& filter,
                                      const std::optional<bool>& allows_unindexed) const {
   if (filter.empty()) return OkStatus();
-  VECTRON_ASSIGN_OR_RETURN(const Filter parsed, ParseFilter(filter));
+  VECTRON_ASSIGN_OR_RETURN(const Filter parsed, CompileFilter(filter));
   uint64_t count = 0;
   uint64_t size = 0;
   ForEachCondition(parsed, "", [&](const Condition& condition, const std::string&) {
@@ -231,16 +231,16 @@ Status StrictModeCheck::Indexed(const Filter& filter) const {
   return status;
 }
 
-Status StrictModeCheck::Retrieval(const std::string& filter) const {
+Status StrictModeCheck::Retrieval(const FilterRef& filter) const {
   return FilterWithin(filter, mode_.unindexed_filtering_retrieve);
 }
 
-Status StrictModeCheck::Read(uint64_t limit, const std::string& filter) const {
+Status StrictModeCheck::Read(uint64_t limit, const FilterRef& filter) const {
   VECTRON_RETURN_IF_ERROR(Limit(limit));
   return Retrieval(filter);
 }
 
-Status StrictModeCheck::Update(const std::string& filter) const {
+Status StrictModeCheck::Update(const FilterRef& filter) const {
   return FilterWithin(filter, mode_.unindexed_filtering_update);
 }
 

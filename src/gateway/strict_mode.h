@@ -11,6 +11,7 @@
 #include "gateway/gateway.h"
 #include "gateway/query/query_tree.h"
 #include "model/data_ops.h"
+#include "model/payload/filter_ref.h"
 
 namespace vectron::gateway {
 
@@ -48,10 +49,10 @@ class StrictModeCheck {
 
   Status Timeout(std::optional<uint64_t> seconds) const;
   Status Limit(uint64_t limit) const { return AtMost(mode_.max_query_limit, limit, "limit"); }
-  Status Retrieval(const std::string& filter) const;
+  Status Retrieval(const FilterRef& filter) const;
   // Checks a read of up to `limit` results with `filter`.
-  Status Read(uint64_t limit, const std::string& filter) const;
-  Status Update(const std::string& filter) const;
+  Status Read(uint64_t limit, const FilterRef& filter) const;
+  Status Update(const FilterRef& filter) const;
   Status Searches(const std::vector<SearchQuery>& queries) const;
   Status Queries(const std::vector<QueryTree>& queries) const;
   Status Groups(const GroupQuery& query) const;
@@ -64,7 +65,7 @@ class StrictModeCheck {
 
   static Status AtMost(const std::optional<uint64_t>& limit, uint64_t value, std::string_view what);
   Status Params(uint32_t ef, bool exact) const;
-  Status FilterWithin(const std::string& filter, const std::optional<bool>& allows_unindexed) const;
+  Status FilterWithin(const FilterRef& filter, const std::optional<bool>& allows_unindexed) const;
   Status Indexed(const Filter& filter) const;
   Status Formula(const Expression& term) const;
   Status Tree(const QueryTree& tree) const;

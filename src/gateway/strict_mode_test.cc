@@ -3,6 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "model/testing/json_filter.h"
+
 namespace vectron::gateway {
 namespace {
 
@@ -16,7 +18,8 @@ class StrictModeTest : public testing::Test {
     return std::string(EnforceStrictMode(info_, options, check).message());
   }
   std::string FilterError(const std::string& filter) const {
-    return CheckMessage([&](const StrictModeCheck& strict) { return strict.Retrieval(filter); });
+    return CheckMessage(
+        [&](const StrictModeCheck& strict) { return strict.Retrieval(JsonFilter(filter)); });
   }
 
   cluster::CollectionInfo info_;

@@ -31,9 +31,9 @@ Status ValidateSession(const WriteSession& session) {
 }
 
 // Returns the operation's condition, or null if this type of operation has none.
-std::string* ConditionOf(WriteOp* op) {
+FilterRef* ConditionOf(WriteOp* op) {
   return std::visit(
-      [](auto& body) -> std::string* {
+      [](auto& body) -> FilterRef* {
         if constexpr (requires { body.condition; }) return &body.condition;
         return nullptr;
       },
@@ -88,7 +88,7 @@ Status WriteOperation::Validate(const cluster::CollectionInfo& info, const Limit
 }
 
 void WriteOperation::Begin(Core& core, const CollectionView& collection) {
-  if (std::string* condition = ConditionOf(&op_)) {
+  if (FilterRef* condition = ConditionOf(&op_)) {
     condition_ = *condition;
     AddIndexOptions(collection->payload_schema, condition);
   }
@@ -100,7 +100,7 @@ void WriteOperation::Begin(Core& core, const CollectionView& collection) {
 
 void WriteOperation::RestoreInput(std::vector<WriteOp> pieces) {
   op_ = JoinWrite(std::move(pieces));
-  if (std::string* condition = ConditionOf(&op_)) *condition = std::move(condition_);
+  if (FilterRef* condition = ConditionOf(&op_)) *condition = std::move(condition_);
 }
 
 std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split(
@@ -126,7 +126,7 @@ size_t WriteOperation::BytesPerShard() const {
   return std::visit(
       [](const auto& op) {
         size_t bytes = 0;
-        if constexpr (requires { op.condition; }) bytes += op.condition.size();
+        if constexpr (requires { op.condition; }) bytes += op.condition.ByteSize();
         if constexpr (requires { op.keys; }) {
           for (const std::string& key : op.keys) bytes += key.size();
           for (const PayloadPath& path : op.paths)

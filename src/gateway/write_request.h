@@ -32,7 +32,7 @@ class WriteOperation : public OperationBase {
 
  private:
   WriteOp op_;
-  std::string condition_;  // The condition of op_, as the client sent it.
+  FilterRef condition_;  // The condition of op_, as the client sent it.
   Reply<WriteReport> reply_;
   WriteSession session_;
   WriteSessions::Ticket ticket_;  // Empty if the client supplied its own session.

@@ -5,6 +5,8 @@ vectron_library(vectron_model
     payload/edit.cc
     payload/filter.cc
     payload/filter_analysis.cc
+    payload/filter_json.cc
+    payload/filter_ref.cc
     payload/filter_v1.cc
     payload/index.cc
     payload/matches.cc
@@ -29,6 +31,7 @@ vectron_test(model_test
     payload/datetime_test.cc
     payload/edit_test.cc
     payload/filter_analysis_test.cc
+    payload/filter_ref_test.cc
     payload/filter_test.cc
     payload/index_test.cc
     payload/path_test.cc

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "base/ids.h"
+#include "model/payload/filter_ref.h"
 #include "model/payload/path.h"
 #include "model/point.h"
 #include "vectron/model/search.pb.h"
@@ -28,9 +29,8 @@ enum class UpdateMode : uint8_t {
 struct UpsertPoints {
   std::vector<Point> points;
   UpdateMode mode = UpdateMode::kUpsert;
-  // A filter in the format of SearchQuery::filter. Existing points that do not match it are left
-  // unchanged.
-  std::string condition = {};
+  // Existing points that do not match this filter are left unchanged.
+  FilterRef condition = {};
 };
 // Deletes points. Ids that do not exist are ignored.
 struct DeletePoints {
@@ -65,7 +65,7 @@ struct ClearPayload {
 // entries of `points` must not have payloads.
 struct UpdateVectors {
   std::vector<Point> points;
-  std::string condition = {};  // See UpsertPoints::condition.
+  FilterRef condition = {};  // See UpsertPoints::condition.
 };
 struct DeleteVectors {
   std::vector<PointId> ids;
@@ -163,9 +163,8 @@ struct SearchQuery {
   // The number of the k hits that earlier pages already returned. The search tries to explore as
   // far as those searches did, so that it finds the same hits. Cannot be combined with `after`.
   uint32_t offset = 0;
-  // A filter as JSON text (see model/payload/filter.h), or empty for none. Only matching points
-  // are returned.
-  std::string filter = {};
+  // Only matching points are returned.
+  FilterRef filter = {};
   std::vector<uint32_t> indices = {};  // Indices of `vector`, if it is sparse.
   // If set, points are scored against these examples instead of only against `vector`.
   std::optional<ExampleScoring> examples = {};
@@ -233,7 +232,7 @@ struct OrderBy {
 struct ScrollQuery {
   std::optional<PointId> from;  // Inclusive.
   uint32_t limit = 10;
-  std::string filter = {};  // See SearchQuery::filter.
+  FilterRef filter = {};
   // Alternative orders, which support neither `from` nor a next page. `order_by` sorts by a field
   // and breaks ties by id. `sample_seed` sorts by a hash of the seed and the id, which yields a
   // random sample.
@@ -267,7 +266,7 @@ struct IdSetAggregation {
 };
 struct AggregationQuery {
   std::variant<FieldAggregation, SparseIndexAggregation, IdSetAggregation> spec;
-  std::string filter = {};  // See SearchQuery::filter. Must be empty for an IdSetAggregation.
+  FilterRef filter = {};  // Must be empty for an IdSetAggregation.
 };
 // uint64_t is used only for integers above INT64_MAX.
 using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t>;

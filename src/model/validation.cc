@@ -208,8 +208,8 @@ Status ValidateWrittenIds(const std::vector<PointId>& ids, const Limits& limits)
   return ValidateIds(ids);
 }
 
-Status ValidateCondition(std::string_view condition) {
-  const Status status = ParseFilter(condition).status();
+Status ValidateCondition(const FilterRef& condition) {
+  const Status status = CompileFilter(condition).status();
   return status.ok() ? status : Annotate(status, "the condition");
 }
 
@@ -358,7 +358,7 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query) 
   if (query.params.has_score_threshold() && !std::isfinite(query.params.score_threshold())) {
     return InvalidArgument("score_threshold is not a finite number");
   }
-  VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
+  VECTRON_RETURN_IF_ERROR(CheckFilterShape(query.filter.shape()));
   if (!query.after.has_value()) return OkStatus();
   if (query.offset > 0) return InvalidArgument("offset and after cannot be combined");
   if (!std::isfinite(query.after->score)) return InvalidArgument("after: the score is not finite");
@@ -375,7 +375,7 @@ Status ValidateSelect(const CollectionConfig& config, const Select& select) {
 
 Status ValidateScroll(const ScrollQuery& query) {
   if (query.limit == 0) return InvalidArgument("limit is 0, it must be at least 1");
-  VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
+  VECTRON_RETURN_IF_ERROR(CheckFilterShape(query.filter.shape()));
   const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
   if (!query.id_set.empty() && (is_ordered || !query.filter.empty())) {
     return InvalidArgument("scrolling an id set does not support ordering or filters");
@@ -398,7 +398,7 @@ Status ValidateScroll(const ScrollQuery& query) {
 }
 
 Status ValidateAggregation(const CollectionConfig& config, const AggregationQuery& query) {
-  VECTRON_RETURN_IF_ERROR(ParseFilter(query.filter).status());
+  VECTRON_RETURN_IF_ERROR(CheckFilterShape(query.filter.shape()));
   const auto* spec = std::get_if<SparseIndexAggregation>(&query.spec);
   if (spec == nullptr) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, FindVectorConfig(config, spec->vector_name));

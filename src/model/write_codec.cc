@@ -41,11 +41,12 @@ struct WriteOpEncoder {
     EncodePoints(op.points, out);
     if (op.mode == UpdateMode::kUpsert && op.condition.empty()) return;
     out->set_mode(static_cast<uint32_t>(op.mode));
-    out->set_condition(op.condition);
+    if (!op.condition.empty()) *out->mutable_condition() = op.condition.message();
   }
   void operator()(const UpdateVectors& op) const {
     EncodePoints(op.points, command->mutable_update_vectors());
-    command->mutable_update_vectors()->set_condition(op.condition);
+    if (op.condition.empty()) return;
+    *command->mutable_update_vectors()->mutable_condition() = op.condition.message();
   }
   void operator()(const DeleteVectors& op) const {
     EncodeIds(op.ids, command->mutable_delete_vectors());
@@ -138,7 +139,7 @@ StatusOr<WriteOp> DecodeUpsert(const internal::UpsertPoints& message) {
   if (message.mode() > static_cast<uint32_t>(UpdateMode::kUpdateOnly))
     return InvalidArgument("unknown update mode");
   if (message.mode() != 0) op.mode = static_cast<UpdateMode>(message.mode());
-  op.condition = message.condition();
+  op.condition = FilterRef::Of(message.condition());
   return WriteOp(std::move(op));
 }
 
@@ -197,7 +198,7 @@ StatusOr<WriteOp> DecodeWriteOp(const internal::ShardCommand& command) {
       return WriteOp(std::move(op));
     }
     case internal::ShardCommand::kUpdateVectors: {
-      UpdateVectors op{{}, command.update_vectors().condition()};
+      UpdateVectors op{{}, FilterRef::Of(command.update_vectors().condition())};
       VECTRON_RETURN_IF_ERROR(DecodePoints(command.update_vectors(), &op.points));
       return WriteOp(std::move(op));
     }

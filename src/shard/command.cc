@@ -19,7 +19,9 @@ namespace {
 static_assert(std::endian::native == std::endian::little,
               "results are stored in native byte order");
 
-constexpr uint32_t kCommandFormat = 10;
+constexpr uint32_t kCommandFormat = 11;
+// First format whose conditions are messages instead of JSON text.
+constexpr uint32_t kFilterMessageFormat = 11;
 // First format in which change_bytes_max ignores skipped points and applies to vector updates.
 constexpr uint32_t kWrittenPointsFormat = 10;
 constexpr uint32_t kWorkBudgetFormat = 9;
@@ -56,14 +58,14 @@ struct LimitsAndFormat {
   const CommandHeader& header;
 
   uint32_t operator()(const UpsertPoints& op) const {
-    if (!op.condition.empty()) return kFilterV3Format;
+    if (!op.condition.empty()) return kFilterMessageFormat;
     const bool is_plain = op.mode == UpdateMode::kUpsert &&
                           std::none_of(op.points.begin(), op.points.end(), HasSparseVector);
     return is_plain ? 1 : kSparseFormat;
   }
-  uint32_t operator()(const UpdateVectors&) const {
+  uint32_t operator()(const UpdateVectors& op) const {
     command->set_change_bytes_max(header.change_bytes_max);
-    return kWrittenPointsFormat;
+    return op.condition.empty() ? kWrittenPointsFormat : kFilterMessageFormat;
   }
   uint32_t operator()(const DeleteVectors&) const {
     command->set_change_bytes_max(header.change_bytes_max);
@@ -188,6 +190,9 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   }
   decoded.null_member =
       message->format() >= kNullRemovesFormat ? NullMember::kRemoves : NullMember::kSets;
+  decoded.json_condition = message->has_upsert_points()
+                               ? message->upsert_points().json_condition()
+                               : message->update_vectors().json_condition();
   decoded.filter_version = message->format() >= kFilterV3Format   ? FilterVersion::kV3
                            : message->format() >= kFilterV2Format ? FilterVersion::kV2
                                                                   : FilterVersion::kV1;

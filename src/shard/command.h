@@ -42,9 +42,12 @@ struct CommandHeader {
 struct Command {
   std::optional<WriteOp> op;  // Unset if the entry only carries a description.
   CommandHeader header;
-  NullMember null_member = NullMember::kRemoves;           // Meaning of null in SetPayload.
+  NullMember null_member = NullMember::kRemoves;  // Meaning of null in SetPayload.
+  std::optional<Fence> fence = {};                // Mutually exclusive with `op`.
+  // Before format 11, a write's condition is this JSON text instead of a field of `op`. It is
+  // converted when the entry is applied, because the conversion counts toward `header.work_max`.
+  std::string json_condition = {};
   FilterVersion filter_version = FilterVersion::kCurrent;  // Semantics of the write's condition.
-  std::optional<Fence> fence = {};                         // Mutually exclusive with `op`.
   // In older formats, points that the write skips count toward change_bytes_max.
   bool counts_skipped_points = false;
 };

@@ -4,6 +4,7 @@
 
 #include <functional>
 
+#include "model/testing/json_filter.h"
 #include "vectron/internal/shard.pb.h"
 
 namespace vectron::shard {
@@ -80,7 +81,7 @@ TEST(CommandTest, NewerFormatIsIncompatible) {
 
 TEST(CommandTest, FilterSemanticsDependOnEntryFormat) {
   vectron::internal::ShardCommand command;
-  ASSERT_TRUE(command.ParseFromString(EncodeCommand(UpdateVectors{{}, "{}"}, {})));
+  ASSERT_TRUE(command.ParseFromString(EncodeCommand(UpdateVectors{{}, MatchAll()}, {})));
   const auto version = [&] { return DecodeCommand(command.SerializeAsString())->filter_version; };
   EXPECT_EQ(version(), FilterVersion::kCurrent);
   command.set_format(9);
@@ -192,6 +193,22 @@ TEST(CommandTest, InvalidDescriptionIsCorruption) {
 TEST(CommandTest, OutcomeRoundTrips) {
   EXPECT_EQ(*DecodeOutcome(EncodeOutcome(123456789)), 123456789u);
   EXPECT_EQ(ReasonOf(DecodeOutcome("abc").status()), Reason::kCorruption);
+}
+
+// An entry that cannot be decoded would stop every replica.
+TEST(CommandTest, DeepestConditionRoundTripsAsMessage) {
+  std::string json = R"({"must":{"key":"g","geo_polygon":{"exterior":{"points":[{"lat":0,"lon":0},)"
+                     R"({"lat":9,"lon":0},{"lat":0,"lon":9},{"lat":0,"lon":0}]}}}})";
+  for (size_t i = 0; i < kFilterDepthMax; ++i) {
+    json = R"({"must":{"nested":{"key":"a","filter":)" + json + "}}}";
+  }
+  const FilterRef condition = JsonFilter(json);
+  const UpsertPoints upsert{{}, UpdateMode::kUpsert, condition};
+  EXPECT_EQ(std::get<UpsertPoints>(RoundTrip(upsert)).condition, condition);
+  EXPECT_EQ(std::get<UpdateVectors>(RoundTrip(UpdateVectors{{}, condition})).condition, condition);
+  internal::ShardCommand command;
+  ASSERT_TRUE(command.ParseFromString(EncodeCommand(upsert)));
+  EXPECT_EQ(command.format(), 11u);  // versions that would ignore the condition must reject it
 }
 
 }  // namespace

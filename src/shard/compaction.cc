@@ -65,7 +65,7 @@ Status Compaction::Begin() {
       garbage_.vector_count >= state_->point_count / 16) {
     MutexLock columns_lock(state_->columns_mutex);
     state_->columns = nullptr;
-    state_->prepared_filter.clear();
+    state_->prepared_filter = {};
   }
   return OkStatus();
 }

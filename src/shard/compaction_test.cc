@@ -7,6 +7,7 @@
 
 #include "base/atomic_file.h"
 #include "base/testing/file_size_limit.h"
+#include "model/testing/json_filter.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
@@ -91,7 +92,7 @@ TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
       query.vector.assign(config.dimension, 0.5f);
       query.k = kCount;
       query.params.set_exact(true);
-      query.filter = R"({"must":[{"key":"n","range":{"lt":)" + bound + "}}]}";
+      query.filter = JsonFilter(R"({"must":[{"key":"n","range":{"lt":)" + bound + "}}]}");
       const auto hits = shard_->Search(query, {}).value();
       for (const ScoredRecord& hit : hits) ids.push_back(hit.record.id);
     }

@@ -10,7 +10,7 @@
 
 namespace vectron::shard {
 
-// A parsed filter, with the payload indexes and read view to evaluate it against. The caller sets
+// A compiled filter, with the payload indexes and read view to evaluate it against. The caller sets
 // `filter`, `values` and `declares`, and PayloadIndexer fills in the rest.
 struct FilterContext {
   std::shared_ptr<ShardState> state;  // Declared first so that it outlives the other members.

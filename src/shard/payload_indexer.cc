@@ -48,31 +48,31 @@ Status PayloadIndexer::PrepareFilterContext(FilterContext* filter_context) const
   }
 }
 
-bool PayloadIndexer::HasPayloadIndexes(const std::string& filter) const {
+bool PayloadIndexer::HasPayloadIndexes(const FilterRef& filter) const {
   const std::shared_ptr<ShardState> state = states_.Shared();
   MutexLock lock(state->columns_mutex);
   return state->prepared_filter == filter;
 }
 
-uint64_t PayloadIndexer::CountUnindexedPayloads(const std::string& filter) const {
+uint64_t PayloadIndexer::CountUnindexedPayloads(const FilterRef& filter) const {
   if (filter.empty() || HasPayloadIndexes(filter)) return 0;
   const std::shared_ptr<ShardState> state = states_.Shared();
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
   const std::shared_ptr<PayloadIndexes> columns = state->Columns();
   if (count == 0 || columns == nullptr) return count;
   // Earlier filtered reads may already have built the columns.
-  const StatusOr<Filter> parsed = ParseFilter(filter);
+  const StatusOr<Filter> parsed = CompileFilter(filter);
   if (parsed.ok() && columns->Covers(*parsed, nullptr, {.end = UINT32_MAX})) return 0;
   return count - std::min(count - 1, columns->scanned_count());
 }
 
-Status PayloadIndexer::Declare(const std::string& filter, FilterContext* filter_context) const {
-  VECTRON_ASSIGN_OR_RETURN(filter_context->filter, ParseFilter(filter));
+Status PayloadIndexer::Declare(const FilterRef& filter, FilterContext* filter_context) const {
+  VECTRON_ASSIGN_OR_RETURN(filter_context->filter, CompileFilter(filter));
   filter_context->declares = true;
   return PrepareFilterContext(filter_context);
 }
 
-void PayloadIndexer::SyncPayloadIndexes(const std::string& filter) {
+void PayloadIndexer::SyncPayloadIndexes(const FilterRef& filter) {
   if (HasPayloadIndexes(filter)) return;
   const auto prepare = [this, filter] {
     const TimePoint begin = clock_->Now();

@@ -8,6 +8,7 @@
 #include "base/ids.h"
 #include "base/memory_limit.h"
 #include "base/thread_pool.h"
+#include "model/payload/filter_ref.h"
 #include "shard/background_runner.h"
 #include "shard/shard_options.h"
 #include "shard/state_holder.h"
@@ -39,12 +40,12 @@ class PayloadIndexer {
   Status PrepareFilterContext(FilterContext* filter_context) const;
 
   // See the methods of the same names in Shard.
-  void SyncPayloadIndexes(const std::string& filter);
-  bool HasPayloadIndexes(const std::string& filter) const;
-  uint64_t CountUnindexedPayloads(const std::string& filter) const;
+  void SyncPayloadIndexes(const FilterRef& filter);
+  bool HasPayloadIndexes(const FilterRef& filter) const;
+  uint64_t CountUnindexedPayloads(const FilterRef& filter) const;
 
  private:
-  Status Declare(const std::string& filter, FilterContext* filter_context) const;
+  Status Declare(const FilterRef& filter, FilterContext* filter_context) const;
   Status AcquireReadView(ShardState& state, FilterContext* filter_context) const;
   Status BuildColumns(ShardState& state, const FilterContext& filter_context) const;
   Status RunColumnBuild(ShardState& state, const FilterContext& filter_context) const;

@@ -481,7 +481,7 @@ Status Shard::ApplyToIndex(ShardState& state, const WriteStage& stage) {
   if (columns != nullptr && (!status.ok() || columns->IsStale())) {
     MutexLock lock(state.columns_mutex);
     state.columns = nullptr;
-    state.prepared_filter.clear();
+    state.prepared_filter = {};
   }
   if (!status.ok()) {
     return Annotate(status, fmt::format("shard {}: failed to apply stored writes to the index",
@@ -600,7 +600,7 @@ StatusOr<ScrollPage> Shard::Scroll(const ScrollQuery& query, const Select& selec
   return reader_.Scroll(query, select, limits);
 }
 
-StatusOr<uint64_t> Shard::Count(const std::string& filter) const { return reader_.Count(filter); }
+StatusOr<uint64_t> Shard::Count(const FilterRef& filter) const { return reader_.Count(filter); }
 
 StatusOr<AggregationResult> Shard::Aggregate(const AggregationQuery& query,
                                              const ReadLimits& limits) const {
@@ -727,15 +727,15 @@ Garbage Shard::garbage() const {
   return state->published_garbage;
 }
 
-void Shard::SyncPayloadIndexes(const std::string& filter) {
+void Shard::SyncPayloadIndexes(const FilterRef& filter) {
   payload_indexer_.SyncPayloadIndexes(filter);
 }
 
-bool Shard::HasPayloadIndexes(const std::string& filter) const {
+bool Shard::HasPayloadIndexes(const FilterRef& filter) const {
   return payload_indexer_.HasPayloadIndexes(filter);
 }
 
-uint64_t Shard::CountUnindexedPayloads(const std::string& filter) const {
+uint64_t Shard::CountUnindexedPayloads(const FilterRef& filter) const {
   return payload_indexer_.CountUnindexedPayloads(filter);
 }
 

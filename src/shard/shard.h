@@ -107,8 +107,8 @@ class Shard : public consensus::StateMachine {
   // Returns one page, read from a consistent snapshot. The page ends early at the byte limit.
   StatusOr<ScrollPage> Scroll(const ScrollQuery& query, const Select& select,
                               const ReadLimits& limits = {}) const;
-  // Counts the points that match `filter` (see SearchQuery::filter).
-  StatusOr<uint64_t> Count(const std::string& filter) const;
+  // Counts the points that match `filter`.
+  StatusOr<uint64_t> Count(const FilterRef& filter) const;
   // Returns RESPONSE_TOO_LARGE if the values exceed `limits`.
   StatusOr<AggregationResult> Aggregate(const AggregationQuery& query,
                                         const ReadLimits& limits = {}) const;
@@ -167,10 +167,10 @@ class Shard : public consensus::StateMachine {
   // Builds the payload indexes for the fields in `filter` in the background, and drops the indexes
   // that only the previous filter declared. An empty filter declares none. Call about once a
   // second; it is cheap if the indexes are up to date.
-  void SyncPayloadIndexes(const std::string& filter);
-  bool HasPayloadIndexes(const std::string& filter) const;
+  void SyncPayloadIndexes(const FilterRef& filter);
+  bool HasPayloadIndexes(const FilterRef& filter) const;
   // Returns the number of points that must still be read to build the indexes for `filter`.
-  uint64_t CountUnindexedPayloads(const std::string& filter) const;
+  uint64_t CountUnindexedPayloads(const FilterRef& filter) const;
   struct ScrubProgress {
     uint64_t read_bytes = 0;
     bool is_last = false;  // The pass is complete. The next call starts a new one.

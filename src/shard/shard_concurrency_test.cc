@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/thread.h"
 #include "base/thread_pool.h"
+#include "model/testing/json_filter.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
@@ -210,7 +211,7 @@ TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForBackgroundPool) {
   ASSERT_TRUE(background_.TrySubmit([&] {
     while (is_busy) pause();
   }));
-  const std::string filter = R"({"must_not":[{"is_empty":{"key":"colour"}}]})";
+  const FilterRef filter = JsonFilter(R"({"must_not":[{"is_empty":{"key":"colour"}}]})");
   for (int i = 0; i < 10'000 && !shard_->HasPayloadIndexes(filter); ++i) {
     shard_->SyncPayloadIndexes(filter);
     pause();

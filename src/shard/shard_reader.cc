@@ -80,18 +80,17 @@ uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const Vector
 uint32_t ExtraHits(int attempt) { return attempt == 1 ? 0 : 16u << (2 * (attempt - 2)); }
 
 // Turns an empty filter into a match-all filter, for reads that always need the payload indexes.
-std::string FilterOrAll(const std::string& filter) { return filter.empty() ? "{}" : filter; }
+FilterRef FilterOrAll(const FilterRef& filter) { return filter.empty() ? MatchAll() : filter; }
 
 }  // namespace
 
 template <typename Read>
-auto ShardReader::ReadFrom(const std::string& filter, Read&& read,
-                           const PayloadPath* values) const {
+auto ShardReader::ReadFrom(const FilterRef& filter, Read&& read, const PayloadPath* values) const {
   using Result = decltype(read(states_.Current(), nullptr));
   FilterContext filter_context;
   filter_context.values = values;
   if (!filter.empty()) {
-    StatusOr<Filter> parsed = ParseFilter(filter);
+    StatusOr<Filter> parsed = CompileFilter(filter);
     if (!parsed.ok()) return Result(parsed.status());
     filter_context.filter = *std::move(parsed);
   }
@@ -514,10 +513,10 @@ StatusOr<ScrollPage> ShardReader::ScrollIdSet(const ScrollQuery& query,
     }));
     return page;
   };
-  return ReadFrom("", read);
+  return ReadFrom(FilterRef(), read);
 }
 
-StatusOr<uint64_t> ShardReader::Count(const std::string& filter) const {
+StatusOr<uint64_t> ShardReader::Count(const FilterRef& filter) const {
   return ReadFrom(
       filter,
       [&](const ShardState& state, const FilterContext* filter_context) -> StatusOr<uint64_t> {
@@ -540,7 +539,7 @@ StatusOr<AggregationResult> ShardReader::Aggregate(const AggregationQuery& query
 }
 
 StatusOr<AggregationResult> ShardReader::AggregateField(const FieldAggregation& aggregation,
-                                                        const std::string& filter,
+                                                        const FilterRef& filter,
                                                         const ReadLimits& limits) const {
   const auto read = [&](const ShardState&,
                         const FilterContext* filter_context) -> StatusOr<AggregationResult> {
@@ -553,7 +552,7 @@ StatusOr<AggregationResult> ShardReader::AggregateField(const FieldAggregation& 
 }
 
 StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseIndexAggregation& spec,
-                                                                const std::string& filter) const {
+                                                                const FilterRef& filter) const {
   const auto aggregation = [&](const ShardState& state,
                                const FilterContext* filter_context) -> StatusOr<AggregationResult> {
     VECTRON_ASSIGN_OR_RETURN(const size_t number, state.store->schema().Require(spec.vector_name));
@@ -605,7 +604,7 @@ StatusOr<AggregationResult> ShardReader::AggregateIdSets(const IdSetAggregation&
     }));
     return result;
   };
-  return ReadFrom("", read);
+  return ReadFrom(FilterRef(), read);
 }
 
 }  // namespace vectron::shard

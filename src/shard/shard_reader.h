@@ -47,7 +47,7 @@ class ShardReader {
                                     const ReadLimits& limits) const;
   StatusOr<ScrollPage> Scroll(const ScrollQuery& query, const Select& select,
                               const ReadLimits& limits) const;
-  StatusOr<uint64_t> Count(const std::string& filter) const;
+  StatusOr<uint64_t> Count(const FilterRef& filter) const;
   StatusOr<AggregationResult> Aggregate(const AggregationQuery& query,
                                         const ReadLimits& limits) const;
 
@@ -55,7 +55,7 @@ class ShardReader {
   // Returns read(state, filter_context), called under an epoch guard. The context is null if
   // `filter` is empty. If `values` is not null, the column for that path is prepared too.
   template <typename Read>
-  auto ReadFrom(const std::string& filter, Read&& read, const PayloadPath* values = nullptr) const;
+  auto ReadFrom(const FilterRef& filter, Read&& read, const PayloadPath* values = nullptr) const;
 
   StatusOr<std::vector<ScoredRecord>> SearchIn(const ShardState& state, const SearchQuery& query,
                                                const FilterContext* filter_context,
@@ -82,11 +82,11 @@ class ShardReader {
                                      const ReadLimits& limits, Explainer* explainer) const;
   StatusOr<ScrollPage> ScrollIdSet(const ScrollQuery& query, const ReadLimits& limits) const;
   StatusOr<AggregationResult> AggregateField(const FieldAggregation& aggregation,
-                                             const std::string& filter,
+                                             const FilterRef& filter,
                                              const ReadLimits& limits) const;
   // Points that are written concurrently may or may not be counted.
   StatusOr<AggregationResult> AggregateSparseIndices(const SparseIndexAggregation& spec,
-                                                     const std::string& filter) const;
+                                                     const FilterRef& filter) const;
   StatusOr<AggregationResult> AggregateIdSets(const IdSetAggregation& spec,
                                               const ReadLimits& limits) const;
 

@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "base/random.h"
+#include "model/testing/json_filter.h"
 #include "shard/testing/shard_fixture.h"
 
 // Tests specific to sparse vectors. Every test that compares a shard with the model also covers
@@ -72,8 +73,8 @@ TEST_F(ShardSparseTest, SupportsFiltersAndRecordSelection) {
   SearchQuery query = QueryFor({90}, {1});
   query.k = 500;
   for (const int group : {0, 1, 2}) {
-    query.filter =
-        R"({"must": [{"key": "group", "match": {"value": )" + std::to_string(group) + "}}]}";
+    query.filter = JsonFilter(R"({"must": [{"key": "group", "match": {"value": )" +
+                              std::to_string(group) + "}}]}");
     Found expected;
     for (const Point& point : points) {
       if (point.payload.find(": " + std::to_string(group)) == std::string::npos) continue;
@@ -100,7 +101,7 @@ TEST_F(ShardSparseTest, SupportsFiltersAndRecordSelection) {
     EXPECT_EQ(aggregation->counts[3].first, AggregationValue(int64_t{90}));
   }
   query.k = 1;
-  query.filter.clear();
+  query.filter = {};
   const auto best = shard_->Search(query, kAll);
   ASSERT_TRUE(best.ok()) << best.status();
   ASSERT_EQ(best->size(), 1);
@@ -115,7 +116,7 @@ TEST_F(ShardSparseTest, IndexCountsReflectWritesAndRestarts) {
   ASSERT_TRUE(Upsert({MakeWords(1, {2, 3}, {1, 1})}).ok());
   ASSERT_TRUE(Write(DeletePoints{{PointId(uint64_t{3})}}).ok());
   const auto check = [&] {
-    const auto aggregation = shard_->Aggregate({SparseIndexAggregation{"words", {1, 2, 3}}, ""});
+    const auto aggregation = shard_->Aggregate({SparseIndexAggregation{"words", {1, 2, 3}}});
     ASSERT_TRUE(aggregation.ok()) << aggregation.status();
     EXPECT_EQ(aggregation->point_count, 2);
     const std::vector<std::pair<AggregationValue, uint64_t>> expected = {
@@ -164,7 +165,7 @@ TEST_F(ShardSparseTest, InvalidSparseVectorIsApplicationError) {
     EXPECT_EQ(ReasonOf(status), Reason::kInvalidArgument);
     EXPECT_NE(status.message().find(message), std::string_view::npos) << status;
   }
-  EXPECT_EQ(ReasonOf(shard_->Aggregate({SparseIndexAggregation{"small", {1}}, ""}).status()),
+  EXPECT_EQ(ReasonOf(shard_->Aggregate({SparseIndexAggregation{"small", {1}}}).status()),
             Reason::kInvalidArgument);
   EXPECT_EQ(shard_->Stats().point_count, 0);
 }

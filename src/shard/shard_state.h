@@ -15,6 +15,7 @@
 #include "base/ids.h"
 #include "base/mutex.h"
 #include "consensus/session_table.h"
+#include "model/payload/filter_ref.h"
 #include "shard/checkpoint_policy.h"
 #include "shard/description.h"
 #include "shard/fields/payload_indexes.h"
@@ -154,7 +155,7 @@ struct ShardState {
   bool is_building_columns ABSL_GUARDED_BY(columns_mutex) = false;
   CondVar columns_built;
   // The last filter that PayloadIndexer::SyncPayloadIndexes completed for the current `columns`.
-  std::string prepared_filter ABSL_GUARDED_BY(columns_mutex);
+  FilterRef prepared_filter ABSL_GUARDED_BY(columns_mutex);
 
   // Guarded by Checkpointer's mutex.
   IndexCheckpoints checkpoints;

@@ -8,6 +8,7 @@
 #include <cmath>
 #include <limits>
 
+#include "model/testing/json_filter.h"
 #include "shard/command.h"
 #include "shard/store.h"
 #include "shard/testing/shard_fixture.h"
@@ -458,7 +459,8 @@ TEST_F(ShardTest, SearchByExamplesSupportsPagingAndFilter) {
                       R"({"odd":)" + std::to_string(id % 2) + "}"});
   }
   ASSERT_TRUE(Upsert(points).ok());
-  SearchQuery query{.k = 3, .filter = R"({"must":[{"key":"odd","match":{"value":1}}]})"};
+  SearchQuery query{.k = 3,
+                    .filter = JsonFilter(R"({"must":[{"key":"odd","match":{"value":1}}]})")};
   query.examples = {.kind = ExampleScoring::Kind::kSumScores, .positives = {}, .negatives = {}};
   query.examples->positives.push_back({Default(12).values});
   query.examples->negatives.push_back({Default(2).values});

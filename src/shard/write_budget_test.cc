@@ -2,6 +2,7 @@
 
 #include <numeric>
 
+#include "model/testing/json_filter.h"
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 #include "vectron/internal/shard.pb.h"
@@ -19,12 +20,13 @@ class WriteBudgetTest : public ShardFixture {
     const std::vector<NamedVector> vectors = {{"", std::vector<float>(8, component)}};
     return {{PointId(1), vectors, payload}, {PointId(2), vectors, payload}};
   }
-  static WriteOp UpsertIf(const std::string& condition) {
-    return UpsertPoints{TwoPoints("{}", 2), UpdateMode::kUpsert, R"({"must":[)" + condition + "]}"};
+  static WriteOp UpsertIf(const std::string& filter) {
+    return UpsertPoints{TwoPoints("{}", 2), UpdateMode::kUpsert, JsonFilter(filter)};
   }
 
   // Resets two points and applies `op` to them. Checks that a rejected write changes nothing.
-  bool Fits(const WriteOp& op, uint64_t work_max, Batching batching) {
+  // If `json` is not empty, the entry has format 10 and that condition.
+  bool Fits(const WriteOp& op, uint64_t work_max, Batching batching, const std::string& json = "") {
     const UpsertPoints reset{TwoPoints(
         R"({"t":"red green pear","a":[{"n":1},{"n":2}],"g":{"lat":1,"lon":2},"d":"2024-03-01"})",
         1)};
@@ -35,7 +37,14 @@ class WriteBudgetTest : public ShardFixture {
       EXPECT_TRUE(ApplyLog(first, first).ok());
       ++first;
     }
-    log_.push_back({{}, EncodeCommand(op, {.work_max = work_max})});
+    internal::ShardCommand command;
+    EXPECT_TRUE(command.ParseFromString(EncodeCommand(op, {.work_max = work_max})));
+    if (!json.empty()) {
+      command.mutable_upsert_points()->clear_condition();
+      command.mutable_upsert_points()->set_json_condition(json);
+      command.set_format(10);
+    }
+    log_.push_back({{}, command.SerializeAsString()});
     const Status status = ApplyLog(first, last().value()).value().back().status();
     EXPECT_EQ(ReasonOf(status), status.ok() ? Reason::kNone : Reason::kLimitExceeded) << status;
     for (const Record& record : ScrollAll(*shard_)) {
@@ -45,11 +54,11 @@ class WriteBudgetTest : public ShardFixture {
   }
 
   // Returns the smallest budget with which `op` succeeds.
-  uint64_t CostOf(const WriteOp& op, Batching batching) {
+  uint64_t CostOf(const WriteOp& op, Batching batching, const std::string& json = "") {
     uint64_t low = 0;
     for (uint64_t high = 1 << 16; low < high;) {
       const uint64_t middle = std::midpoint(low, high);
-      Fits(op, middle, batching) ? high = middle : low = middle + 1;
+      Fits(op, middle, batching, json) ? high = middle : low = middle + 1;
     }
     return low;
   }
@@ -59,21 +68,30 @@ class WriteBudgetTest : public ShardFixture {
 // versions diverge: introduce a new command format instead of updating the number.
 TEST_F(WriteBudgetTest, CostsAreFixedAndIndependentOfBatching) {
   const std::vector<PointId> ids = {PointId(1), PointId(2)};
+  const std::vector<std::string> conditions = {
+      R"({"key":"t","match":{"text":"pear"}})",
+      R"({"key":"t","match":{"phrase":"green pear"}})",
+      R"({"key":"d","range":{"gt":"2020-01-01"}})",
+      R"({"nested":{"key":"a","filter":{"must":[{"key":"n","match":{"any":[2,3]}}]}}})",
+      R"({"key":"g","geo_polygon":{"exterior":{"points":[{"lat":0,"lon":0},)"
+      R"({"lat":9,"lon":0},{"lat":0,"lon":9},{"lat":0,"lon":0}]}}})",
+  };
   const std::vector<WriteOp> writes = {
-      UpsertIf(R"({"key":"t","match":{"text":"pear"}})"),
-      UpsertIf(R"({"key":"t","match":{"phrase":"green pear"}})"),
-      UpsertIf(R"({"key":"d","range":{"gt":"2020-01-01"}})"),
-      UpsertIf(R"({"nested":{"key":"a","filter":{"must":[{"key":"n","match":{"any":[2,3]}}]}}})"),
-      UpsertIf(R"({"key":"g","geo_polygon":{"exterior":{"points":[{"lat":0,"lon":0},)"
-               R"({"lat":9,"lon":0},{"lat":0,"lon":9},{"lat":0,"lon":0}]}}})"),
       SetPayload{ids, R"({"m":1})", *PayloadPath::Parse("a[]")},
       DeletePayloadKeys{ids, {"t"}, {*PayloadPath::Parse("a[].n")}},
       UpdateVectors{TwoPoints("", 2)},
   };
   for (const Batching batching : {Batching::kSeparate, Batching::kTogether}) {
     std::vector<uint64_t> costs;
+    std::vector<uint64_t> json_costs;
+    for (const std::string& condition : conditions) {
+      const std::string filter = R"({"must":[)" + condition + "]}";
+      costs.push_back(CostOf(UpsertIf(filter), batching));
+      json_costs.push_back(CostOf(UpsertIf(filter), batching, filter));
+    }
+    EXPECT_EQ(json_costs, (std::vector<uint64_t>{4986, 5850, 4146, 5886, 4538}));
     for (const WriteOp& write : writes) costs.push_back(CostOf(write, batching));
-    EXPECT_EQ(costs, (std::vector<uint64_t>{4986, 5850, 4146, 5886, 4538, 1396, 3668, 2470}));
+    EXPECT_EQ(costs, (std::vector<uint64_t>{4836, 5684, 3996, 5582, 4080, 1396, 3668, 2470}));
   }
   const StateHash before = shard_->CurrentStateHash();
   Kill();

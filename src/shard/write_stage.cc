@@ -12,6 +12,7 @@
 #include "base/json_object.h"
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
+#include "model/payload/filter_json.h"
 #include "model/validation.h"
 #include "shard/fields/payload_indexes.h"
 #include "shard/sets/id_set_store.h"
@@ -73,6 +74,7 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   counts_skipped_points_ = command.counts_skipped_points;
   null_member_ = command.null_member;
   filter_version_ = command.filter_version;
+  json_condition_ = std::move(command.json_condition);
   // No deadline and no pool: every replica must reach the same outcome.
   Budget budget({.work_max = command.header.work_max});
   Status status;
@@ -216,9 +218,11 @@ void WriteStage::DeleteVector(const Staged& point, size_t number) {
 }
 
 StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
-    std::span<const size_t> positions, const std::string& condition) {
+    std::span<const size_t> positions, const FilterRef& condition) {
   ConditionResult evaluation;
-  const StatusOr<Filter> filter = ParseFilter(condition, filter_version_);
+  const StatusOr<Filter> filter = json_condition_.empty()
+                                      ? CompileFilter(condition, {.version = filter_version_})
+                                      : CompileLoggedJson(json_condition_, filter_version_);
   if (!filter.ok()) {
     evaluation.rejection = Annotate(filter.status(), "invalid condition");
     return evaluation;
@@ -277,7 +281,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
     op.points = std::move(kept);
   }
   ConditionResult evaluation;
-  if (op.condition.empty()) {
+  if (op.condition.empty() && json_condition_.empty()) {
     VECTRON_RETURN_IF_ERROR(LoadRecordInfo(touched));
     evaluation.passes.assign(touched.size(), true);
   } else {
@@ -345,7 +349,7 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* reject
 // Performs all checks first, so that nothing needs to be rolled back.
 template <typename Alter>
 Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched,
-                                 const std::string& condition, const Alter& alter, Result* result) {
+                                 const FilterRef& condition, const Alter& alter, Result* result) {
   VECTRON_ASSIGN_OR_RETURN(const ConditionResult evaluation, EvaluateCondition(touched, condition));
   Status rejection = evaluation.rejection;
   if (rejection.ok() && evaluation.missing.has_value() && not_after_ == 0) {
@@ -431,7 +435,7 @@ Status WriteStage::ApplyOp(LogIndex index, DeleteVectors op, Result* result) {
       EraseVector(store_.schema().vector(number).name, &point.vectors);
     }
   };
-  return ChangeVectors(index, TrackPoints(op.ids), "", remove, result);
+  return ChangeVectors(index, TrackPoints(op.ids), {}, remove, result);
 }
 
 Status WriteStage::ApplyOp(LogIndex, DeletePoints op, Result* result) {

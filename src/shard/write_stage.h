@@ -125,7 +125,7 @@ class WriteStage {
   // Evaluates `condition` on the current state of the points, loading their records. An empty
   // condition matches every existing point.
   StatusOr<ConditionResult> EvaluateCondition(std::span<const size_t> positions,
-                                              const std::string& condition);
+                                              const FilterRef& condition);
   // Returns an error for the first point whose vectors do not match the schema.
   Status CheckVectors(std::span<const Point> points) const;
   // Stages the current vectors of existing points. If they exceed the budget, sets `rejection` and
@@ -133,8 +133,8 @@ class WriteStage {
   Status LoadVectors(std::span<const size_t> positions, Status* rejection);
   // `alter(Staged&, RecordHeader*)` updates the point's vectors, its vector mask and the batch.
   template <typename Alter>
-  Status ChangeVectors(LogIndex index, std::span<const size_t> touched,
-                       const std::string& condition, const Alter& alter, Result* result);
+  Status ChangeVectors(LogIndex index, std::span<const size_t> touched, const FilterRef& condition,
+                       const Alter& alter, Result* result);
   // `new_payload(current payload)` returns the replacement as a StatusOr<std::string>.
   template <typename NewPayload>
   Status ChangePayloads(LogIndex index, std::span<const PointId> ids, const NewPayload& new_payload,
@@ -182,6 +182,7 @@ class WriteStage {
   uint64_t not_after_ = 0;
   bool counts_skipped_points_ = false;
   NullMember null_member_ = NullMember::kRemoves;
+  std::string json_condition_;
   FilterVersion filter_version_ = FilterVersion::kCurrent;
   std::vector<Staged> points_;
   size_t vector_bytes_ = 0;                         // Total size of the staged vectors.

@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "base/mutex.h"
+#include "model/testing/json_filter.h"
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 #include "vectron/internal/shard.pb.h"
@@ -92,11 +93,14 @@ class WriteStageTest : public ShardFixture {
 TEST_F(WriteStageTest, OldLogEntriesReplayWithOldFilterSemantics) {
   ASSERT_TRUE(Write(Points(1, 1, R"({"t":1800000000000000001})")).ok());
   UpsertPoints update = Points(1, 1, "{}");
-  update.condition = R"({"must":{"key":"t","range":{"lte":1800000000000000000}}})";
+  const std::string json = R"({"must":{"key":"t","range":{"lte":1800000000000000000}}})";
+  update.condition = JsonFilter(json);
   EXPECT_EQ(*Write(update), 0u);
 
   internal::ShardCommand old;
   ASSERT_TRUE(old.ParseFromString(EncodeCommand(update)));
+  old.mutable_upsert_points()->clear_condition();
+  old.mutable_upsert_points()->set_json_condition(json);
   old.set_format(7);
   log_.push_back({{}, old.SerializeAsString()});
   const auto applied = ApplyLog(last().value(), last().value());
@@ -156,8 +160,8 @@ TEST_F(WriteStageTest, RejectedWriteRollsBackToPreviousEntryInBatch) {
 }
 
 std::string Version(int version) { return fmt::format(R"({{"version":{}}})", version); }
-std::string OlderThan(int version) {
-  return fmt::format(R"({{"must":{{"key":"version","range":{{"lt":{}}}}}}})", version);
+FilterRef OlderThan(int version) {
+  return JsonFilter(fmt::format(R"({{"must":{{"key":"version","range":{{"lt":{}}}}}}})", version));
 }
 
 TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
@@ -168,9 +172,9 @@ TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
       SetPayload{{PointId(1)}, Version(1)},
       UpsertPoints{Points(1, 2, Version(2)).points, UpdateMode::kUpsert, OlderThan(2)},
       UpsertPoints{Points(1, 1, "{}").points, UpdateMode::kUpsert,
-                   R"({"must":{"has_vector":"x"}})"},
+                   JsonFilter(R"({"must":{"has_vector":"x"}})")},
       UpsertPoints{Points(1, 1, Version(9)).points, UpdateMode::kUpsert,
-                   R"({"must":[{"has_vector":""},{"has_id":[1]}]})"},
+                   JsonFilter(R"({"must":[{"has_vector":""},{"has_id":[1]}]})")},
   });
   const std::vector<uint64_t> changed = {2, 2, 1, 1, 0, 1};
   ASSERT_EQ(outcomes.size(), changed.size());
@@ -184,7 +188,7 @@ TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
       *Write(UpsertPoints{Points(1, 4, Version(0)).points, UpdateMode::kUpsert, OlderThan(5)}), 3u);
   ExpectEqualToModel();
   // A malformed condition that escaped validation must not stop the replica.
-  const UpsertPoints malformed{Points(1, 4, "").points, UpdateMode::kUpsert, R"({"must":1})"};
+  const UpsertPoints malformed{Points(1, 4, "").points, UpdateMode::kUpsert, WithField("a..b")};
   EXPECT_EQ(ReasonOf(Apply(malformed, kNoBound)), Reason::kInvalidArgument);
   ExpectEqualToModel();
 }

@@ -430,7 +430,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
       // Check again now that all range and fence changes up to the read index are applied.
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
       if (!at.shard->fence().Admits(r.route.catalog)) return Fenced();
-      // Validation is deferred to here because parsing filters is too slow for a network thread.
+      // Validation is deferred to here because it is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(validate(at, r));
       return execute(at, r, index);
     });
@@ -548,7 +548,7 @@ void RequestHandler::Scroll(cluster::ScrollRequest request,
 
 void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::CountResponse> done) {
   const auto validate = [](const HostedShard&, const cluster::CountRequest& r) {
-    return ParseFilter(r.filter).status();
+    return CheckFilterShape(r.filter.shape());
   };
   const auto execute = [](const HostedShard& hosted, const cluster::CountRequest& r,
                           LogIndex index) -> StatusOr<cluster::CountResponse> {
@@ -557,7 +557,7 @@ void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::Coun
       return Recovering("the shard is replaying its log");
     }
     ShardStats stats = shard.Stats();
-    stats.unindexed_payload_count = shard.CountUnindexedPayloads(*hosted.index_filter);
+    stats.unindexed_payload_count = shard.CountUnindexedPayloads(hosted.index_filter);
     if (!r.filter.empty()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter));
     }

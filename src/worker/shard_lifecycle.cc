@@ -89,8 +89,7 @@ bool ShardLifecycle::HasResumed() const {
 void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
   for (const auto& [name, collection] : map.collections) {
     auto config = std::make_shared<const CollectionConfig>(collection.config);
-    auto index_filter =
-        std::make_shared<const std::string>(FilterOverIndexes(collection.payload_schema));
+    const FilterRef index_filter = FilterOverIndexes(collection.payload_schema);
     for (const cluster::ShardInfo& info : collection.shards) {
       for (const cluster::ShardReplica& replica : info.replicas) {
         if (replica.node != options_.node) continue;
@@ -188,7 +187,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
     VECTRON_CHECK(now != nullptr);
     const DesiredState& desired = *entry->desired;
     if (now->info != desired.info || *now->collection != *desired.collection ||
-        *now->index_filter != *desired.index_filter) {
+        now->index_filter != desired.index_filter) {
       environment_.table->Put(std::make_shared<const HostedShard>(HostedShard{
           desired.info, now->replica, desired.collection, now->shard, desired.index_filter}));
     }

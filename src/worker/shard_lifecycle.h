@@ -118,7 +118,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     cluster::ReplicaState state = cluster::ReplicaState::kMember;
     std::shared_ptr<const CollectionConfig> collection;
     ReplicaId successor_of = {};
-    std::shared_ptr<const std::string> index_filter;  // See HostedShard.
+    FilterRef index_filter;  // See HostedShard.
   };
   struct Entry {
     State state = State::kIdle;

@@ -11,6 +11,7 @@
 #include "base/mutex.h"
 #include "cluster/placement_api.h"
 #include "model/collection.h"
+#include "model/payload/filter_ref.h"
 #include "shard/shard.h"
 
 namespace vectron::worker {
@@ -22,8 +23,8 @@ struct HostedShard {
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
   std::shared_ptr<shard::Shard> shard;
-  // A filter that names all fields with a payload index, or "" if there are none.
-  std::shared_ptr<const std::string> index_filter;
+  // A filter that names all fields with a payload index. Empty if there are none.
+  FilterRef index_filter;
 
   GroupId group() const { return GroupOf(info.id); }
 };

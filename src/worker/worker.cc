@@ -262,7 +262,7 @@ void WorkerImpl::MaintainShards() {
                             static_cast<int>(shards.size()) * kMaintenancePeriodPerShard;
   for (const HostedShardPtr& hosted : shards) {
     hosted->shard->Tick();
-    hosted->shard->SyncPayloadIndexes(*hosted->index_filter);
+    hosted->shard->SyncPayloadIndexes(hosted->index_filter);
     Status error = hosted->shard->CorruptionStatus();
     if (error.ok()) {
       const auto group = environment_.host->GetStatus(hosted->group());

@@ -335,7 +335,7 @@ StatusOr<std::vector<SearchQuery>> ToQueries(const RepeatedPtrField<v1::Query>& 
     query.k = message.k();
     query.params = ToSearchParams(message);
     query.indices = {message.indices().begin(), message.indices().end()};
-    StatusOr<std::string> filter = ToFilter(message.filter());
+    StatusOr<FilterRef> filter = ToFilter(message.filter());
     if (!filter.ok()) return Annotate(filter.status(), fmt::format("query {}", i));
     query.filter = *std::move(filter);
     if (!message.has_after()) continue;

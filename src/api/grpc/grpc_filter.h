@@ -1,16 +1,14 @@
 #pragma once
 
-#include <string>
-
 #include "base/error.h"
+#include "model/payload/filter_ref.h"
 #include "vectron/v1/vectron.pb.h"
 
 namespace vectron::api {
 
-// Serializes a filter to the JSON format of SearchQuery::filter, or to "" if it has no conditions.
-// Returns INVALID_ARGUMENT for an empty condition. The gateway validates paths, coordinates and the
-// number of conditions.
-StatusOr<std::string> ToFilter(const ::vectron::v1::Filter& filter);
-StatusOr<std::string> ToCondition(const ::vectron::v1::Condition& condition);
+// Convert and validate a client's filter or condition. Errors: those of CompileFilter and
+// gateway::ChargeDecoded.
+StatusOr<FilterRef> ToFilter(const ::vectron::v1::Filter& filter);
+StatusOr<FilterRef> ToCondition(const ::vectron::v1::Condition& condition);
 
 }  // namespace vectron::api

@@ -380,7 +380,7 @@ StatusOr<AggregationQuery> ToFacetQuery(const v1::FacetRequest& request) {
   FieldAggregation facet;
   VECTRON_ASSIGN_OR_RETURN(facet.path, ToPath(request.path()));
   if (request.limit() != 0) facet.limit = request.limit();
-  VECTRON_ASSIGN_OR_RETURN(std::string filter, ToFilter(request.filter()));
+  VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(request.filter()));
   return AggregationQuery{std::move(facet), std::move(filter)};
 }
 

@@ -4,7 +4,7 @@
 #include <gtest/gtest.h>
 
 #include "api/grpc/grpc_filter.h"
-#include "model/payload/filter.h"
+#include "model/testing/json_filter.h"
 
 namespace vectron::api {
 namespace {
@@ -18,47 +18,56 @@ Message Parse(const char* text) {
   return message;
 }
 
-std::string FilterOf(const char* text) {
-  const StatusOr<std::string> filter = ToFilter(Parse<v1::Filter>(text));
-  if (!filter.ok()) return std::string(filter.status().message());
-  EXPECT_TRUE(ParseFilter(*filter).ok()) << *filter << ": " << ParseFilter(*filter).status();
-  return *filter;
+FilterRef FilterOf(const char* text) { return ToFilter(Parse<v1::Filter>(text)).value(); }
+
+std::string FilterErrorOf(const char* text) {
+  return std::string(ToFilter(Parse<v1::Filter>(text)).status().message());
 }
 
-TEST(GrpcFilterTest, ConvertsFiltersToJson) {
-  EXPECT_EQ(FilterOf(""), "");
+TEST(GrpcFilterTest, ConvertsToTheSameMessageAsJson) {
+  EXPECT_EQ(FilterOf(""), FilterRef());
   EXPECT_EQ(FilterOf("must { field { path: 'a.b' any_of { strings: 'x\"' integers: 3 } } }"),
-            R"({"must":[{"key":"a.b","match":{"any":["x\"",3]}}]})");
+            JsonFilter(R"({"must":[{"key":"a.b","match":{"any":["x\"",3]}}]})"));
   EXPECT_EQ(FilterOf("must_not { field { path: 'a' any_of { boolean: false } } }"),
-            R"({"must_not":[{"key":"a","match":{"value":false}}]})");
+            JsonFilter(R"({"must_not":[{"key":"a","match":{"value":false}}]})"));
   EXPECT_EQ(FilterOf("should { has_id { ids { number: 7 } ids { text: 'a' } } }"),
-            R"({"should":[{"has_id":[7,"a"]}]})");
-  EXPECT_EQ(FilterOf("min_should_count: 1 min_should { field { path: 'a' is_empty: true } }"),
-            R"({"min_should":{"min_count":1,"conditions":[{"key":"a","is_empty":true}]}})");
+            JsonFilter(R"({"should":[{"has_id":[7,"a"]}]})"));
+  EXPECT_EQ(
+      FilterOf("min_should_count: 1 min_should { field { path: 'a' is_empty: true } }"),
+      JsonFilter(R"({"min_should":{"min_count":1,"conditions":[{"key":"a","is_empty":true}]}})"));
   EXPECT_EQ(
       FilterOf("must { nested { path: 'a' filter { must { field { path: 'b' is_null: true } } "
                "} } } must { has_vector: 'v' }"),
-      R"({"must":[{"nested":{"key":"a","filter":{"must":[{"key":"b","is_null":true}]}}},)"
-      R"({"has_vector":"v"}]})");
+      JsonFilter(
+          R"({"must":[{"nested":{"key":"a","filter":{"must":[{"key":"b","is_null":true}]}}},)"
+          R"({"has_vector":"v"}]})"));
   EXPECT_EQ(FilterOf("must { field { path: 'a' time_range { gte: '2023-02-08' } } }"),
-            R"({"must":[{"key":"a","range":{"gte":"2023-02-08"}}]})");
-  EXPECT_EQ(FilterOf("must { field { path: 'a' geo_circle { center { lat: 1 lon: 2 } "
-                     "radius_m: 3 } } }"),
-            R"({"must":[{"key":"a","geo_radius":{"center":{"lat":1,"lon":2},"radius":3}}]})");
+            JsonFilter(R"({"must":[{"key":"a","range":{"gte":"2023-02-08"}}]})"));
+  EXPECT_EQ(
+      FilterOf("must { field { path: 'a' geo_circle { center { lat: 1 lon: 2 } "
+               "radius_m: 3 } } }"),
+      JsonFilter(R"({"must":[{"key":"a","geo_radius":{"center":{"lat":1,"lon":2},"radius":3}}]})"));
+  EXPECT_EQ(FilterOf("must { field { path: 'a' unsigned_range { lt: 18446744073709551615 } } }"),
+            JsonFilter(R"({"must":[{"key":"a","range":{"lt":18446744073709551615}}]})"));
+  EXPECT_EQ(
+      FilterOf("must { field { path: 'a' text { text: 'b' kind: TEXT_MATCH_KIND_PREFIX } } }"),
+      JsonFilter(R"({"must":[{"key":"a","match":{"prefix":"b"}}]})"));
 }
 
 TEST(GrpcFilterTest, RejectsMalformedConditions) {
-  EXPECT_EQ(FilterOf("must {}"), "a condition of the filter is empty");
-  EXPECT_EQ(FilterOf("must { field { path: 'a' } }"), "the condition on 'a' has no predicate");
-  EXPECT_EQ(FilterOf("must { field { path: 'a' none_of { boolean: true } } }"),
+  EXPECT_EQ(FilterErrorOf("must {}"), "a condition of the filter is empty");
+  EXPECT_EQ(FilterErrorOf("must { field { path: 'a' } }"), "the condition on 'a' has no predicate");
+  EXPECT_EQ(FilterErrorOf("must { field { path: 'a' none_of { boolean: true } } }"),
             "a boolean is allowed only as the sole value of any_of");
   // Dropping a non-finite bound would match more points.
-  EXPECT_EQ(FilterOf("must { field { path: 'a' range { gte: nan lt: 5 } } }"),
+  EXPECT_EQ(FilterErrorOf("must { field { path: 'a' range { gte: nan lt: 5 } } }"),
             "the condition on 'a' has a non-finite bound: nan");
-  EXPECT_EQ(FilterOf("must { field { path: 'a' range { gt: inf } } }"),
+  EXPECT_EQ(FilterErrorOf("must { field { path: 'a' range { gt: inf } } }"),
             "the condition on 'a' has a non-finite bound: inf");
-  EXPECT_EQ(FilterOf("must { field { path: 'a' time_range {} } }"),
+  EXPECT_EQ(FilterErrorOf("must { field { path: 'a' time_range {} } }"),
             "the time range of the condition on 'a' is empty");
+  EXPECT_EQ(FilterErrorOf("should { slice { total: 0 } }"),
+            "filter.should[0].slice: the 'total' is 0, it must be at least 1");
 }
 
 TEST(GrpcQueryTest, ConvertsHybridQuery) {
@@ -72,7 +81,7 @@ TEST(GrpcQueryTest, ConvertsHybridQuery) {
   ASSERT_TRUE(tree.ok()) << tree.status();
   EXPECT_EQ(tree->limit, 10u);
   EXPECT_EQ(tree->params.score_threshold(), 0.5F);
-  EXPECT_EQ(tree->filter, R"({"must":[{"has_id":[4]}]})");
+  EXPECT_EQ(tree->filter, WithIds({PointId(4)}));
   const auto& fusion = std::get<gateway::FusionQuery>(tree->query);
   EXPECT_EQ(fusion.kind, gateway::FusionQuery::Kind::kRrf);
   EXPECT_EQ(fusion.weights, (std::vector<float>{3, 1}));
@@ -97,7 +106,7 @@ TEST(GrpcQueryTest, ConvertsFormula) {
   EXPECT_EQ(sum.operands[1].operands[1].path.ToString(), "a.b");
   EXPECT_EQ(sum.operands[2].op, gateway::Expression::Op::kGaussDecay);
   EXPECT_EQ(sum.operands[2].scale, 86'400);
-  EXPECT_EQ(sum.operands[3].condition, R"({"must":[{"has_vector":"v"}]})");
+  EXPECT_EQ(sum.operands[3].condition, WithVector("v"));
 }
 
 TEST(GrpcQueryTest, RejectsEmptyQueries) {

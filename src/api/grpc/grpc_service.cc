@@ -311,7 +311,7 @@ class GrpcService final : public net::Service {
       if (!from.ok()) return FinishWithError(call, Annotate(from.status(), "from"));
       query.from = *std::move(from);
     }
-    StatusOr<std::string> filter = ToFilter(request.filter());
+    StatusOr<FilterRef> filter = ToFilter(request.filter());
     if (!filter.ok()) return FinishWithError(call, filter.status());
     query.filter = *std::move(filter);
     if (request.has_order_by()) {
@@ -339,7 +339,7 @@ class GrpcService final : public net::Service {
     gateway::RequestOptions options = ReadOptionsOf(*call);
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
-    StatusOr<std::string> filter = ToFilter(call->request().filter());
+    StatusOr<FilterRef> filter = ToFilter(call->request().filter());
     if (!filter.ok()) return FinishWithError(call, filter.status());
     gateway_.Count(
         call->request().collection(), *std::move(filter), std::move(options),

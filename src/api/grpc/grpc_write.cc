@@ -20,9 +20,9 @@ StatusOr<gateway::WriteRequest> ForPoints(const Request& request, Op op) {
     return InvalidArgument(
         "a write by filter cannot use a write session: it is not applied exactly once");
   }
-  VECTRON_ASSIGN_OR_RETURN(std::string filter, ToFilter(request.filter()));
-  // An empty string would mean that there is no filter.
-  return gateway::WriteRequest{std::move(op), filter.empty() ? "{}" : std::move(filter)};
+  VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(request.filter()));
+  // An empty filter would mean that there is no filter.
+  return gateway::WriteRequest{std::move(op), filter.empty() ? MatchAll() : std::move(filter)};
 }
 
 template <typename Request>

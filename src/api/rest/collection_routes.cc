@@ -53,15 +53,6 @@ struct CollectionDetails {
   IndexedCounts counts;
 };
 
-// Returns a filter that matches all points with a value in `field`.
-std::string FilterByPresence(const std::string& field) {
-  std::string filter;
-  JsonWriter json(&filter);
-  json.Begin('{').Key("must_not").Begin('{').Key("is_empty").Begin('{');
-  json.Key("key").Value(field).End('}').End('}').End('}');
-  return filter;
-}
-
 // Counts the points that have `field` and each later indexed field, then sends the response.
 void CountIndexed(const RestContext& context, const CallPtr& call, Deadline deadline,
                   const std::shared_ptr<CollectionDetails>& details,
@@ -77,7 +68,7 @@ void CountIndexed(const RestContext& context, const CallPtr& call, Deadline dead
     return call->SendOk(WriteCollectionInfo(report, details->counts));
   }
   context.gateway->Count(
-      report.info.config.name, FilterByPresence(field->first),
+      report.info.config.name, WithField(field->first),
       {.deadline = deadline, .catalog = report.catalog},
       ThenAlways<gateway::CountReport>(call, [&context, call, deadline, details, field](
                                                  const StatusOr<gateway::CountReport>& counted) {
@@ -148,7 +139,7 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
   Callback<uint64_t> respond = SendCompletedCallback(call);
   if (HasFlag(*call, "wait")) {
     // A count that filters on the field waits until the index is built.
-    std::string filter = FilterOverIndexes({{request.field, request.index}});
+    FilterRef filter = FilterOverIndexes({{request.field, request.index}});
     respond = Then<uint64_t>(
         call, [&context, call, options, filter = std::move(filter)](uint64_t map_version) {
           context.gateway->Count(

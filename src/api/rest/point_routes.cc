@@ -97,7 +97,7 @@ void Scroll(const RestContext& context, const CallPtr& call) {
 void Count(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  VECTRON_ASSIGN_OR_SEND(call, std::string filter, ParseCount(call->request().body));
+  VECTRON_ASSIGN_OR_SEND(call, FilterRef filter, ParseCount(call->request().body));
   context.gateway->Count(
       call->param(0), std::move(filter), std::move(options),
       Then<gateway::CountReport>(call, [call](const gateway::CountReport& report) {

@@ -5,10 +5,9 @@
 #include <utility>
 
 #include "base/charged_sort.h"
-#include "base/json_object.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/merge.h"
-#include "gateway/query/query_filter.h"
+#include "model/payload/filter_ref.h"
 
 namespace vectron::gateway {
 namespace {
@@ -50,8 +49,8 @@ class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
   void SendBatch() {
     const size_t first = matrix_.nearest.size();
     const size_t count = std::min({sample_.size() - first, batch_count_max_,
-                                   std::max<size_t>(kBatchFilterBytes / filter_.size(), 1)});
-    if (Status fits = batch_memory_.Add(count * filter_.size()); !fits.ok()) return done_(fits);
+                                   std::max<size_t>(kBatchFilterBytes / filter_.ByteSize(), 1)});
+    if (Status fits = batch_memory_.Add(count * filter_.ByteSize()); !fits.ok()) return done_(fits);
     std::vector<QueryTree> trees(count);
     for (size_t i = 0; i < count; ++i) {
       QueryTree& tree = trees[i];
@@ -94,7 +93,7 @@ class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
   const RequestOptions options_;
   Callback<Matrix> done_;
   std::vector<ScoredRecord> sample_;  // In id order.
-  std::string filter_;
+  FilterRef filter_;
   Matrix matrix_;
   ReportMemory sample_memory_;
   MemoryCharge batch_memory_{options_.budget};
@@ -107,9 +106,7 @@ void RunMatrix(Gateway* gateway, const Limits& limits, const std::string& collec
   QueryTree sample;
   sample.query = SampleQuery{};
   sample.limit = request.sample_count;
-  std::string has_vector = R"({"must":[{"has_vector":)";
-  AppendJsonString(request.vector_name, &has_vector);
-  sample.filter = AllOf({request.filter, has_vector + "}]}"});
+  sample.filter = AllOf(request.filter, WithVector(request.vector_name));
   std::vector<QueryTree> trees;
   trees.push_back(std::move(sample));
   const Select select{.vectors = true, .vector_names = {request.vector_name}};

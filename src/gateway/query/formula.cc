@@ -96,7 +96,7 @@ Select InputsOf(const Expression& formula) {
     if (!path.steps.empty()) paths.push_back({{path.steps.front()}});
   };
   add(formula.path);
-  ForEachCondition(ParseFilter(formula.condition).value_or(Filter()), "",
+  ForEachCondition(CompileFilter(formula.condition).value_or(Filter()), "",
                    [&](const Condition& condition, const std::string& outer) {
                      if (!outer.empty()) return;
                      if (const auto* field = std::get_if<FieldCondition>(&condition.body))
@@ -138,7 +138,7 @@ Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetc
       }
       break;
     case Op::kCondition: {
-      VECTRON_ASSIGN_OR_RETURN(Filter filter, ParseFilter(term.condition));
+      VECTRON_ASSIGN_OR_RETURN(Filter filter, CompileFilter(term.condition));
       bool uses_id_set = false;
       bool uses_has_vector = false;  // Hits do not list the vectors of their point.
       ForEachCondition(filter, "", [&](const Condition& condition, const std::string&) {

@@ -6,9 +6,9 @@
 #include "gateway/merge.h"
 #include "gateway/query/groups.h"
 #include "gateway/query/query_dispatch.h"
-#include "gateway/query/query_filter.h"
 #include "gateway/query/query_plan.h"
 #include "model/payload/filter_analysis.h"
+#include "model/payload/filter_ref.h"
 #include "model/select.h"
 #include "model/validation.h"
 

@@ -6,9 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "base/json_object.h"
-#include "gateway/query/query_filter.h"
-#include "model/payload/json_writer.h"
+#include "model/payload/filter_ref.h"
 #include "model/payload/uuid.h"
 
 namespace vectron::gateway {
@@ -72,29 +70,18 @@ bool GroupCollector::is_complete() const {
              [this](const Group& group) { return group.hits.size() == options_.group_size; });
 }
 
-std::string GroupCollector::MatchOf(const char* match_kind,
-                                    const std::vector<const Group*>& groups) const {
-  std::string filter = R"({"must":[{"key":)";
-  AppendJsonString(options_.path.ToString(), &filter);
-  filter.append(R"(,"match":{")").append(match_kind).append(R"(":[)");
-  JsonWriter json(&filter);
-  for (const Group* group : groups) {
-    std::visit([&](const auto& value) { json.Value(value); }, group->value);
-  }
-  return filter + "]}}]}";
-}
-
-std::string GroupCollector::NextFilter() const {
-  std::string has_value = R"({"must_not":[{"is_empty":{"key":)";
-  AppendJsonString(options_.path.ToString(), &has_value);
-  std::vector<std::string> filters = {has_value + "}}]}"};
+FilterRef GroupCollector::NextFilter() const {
+  const std::string path = options_.path.ToString();
+  std::vector<FilterRef> filters = {WithField(path)};
   if (!seen_.empty()) filters.push_back(WithoutIds({seen_.begin(), seen_.end()}));
-  std::vector<const Group*> listed;
+  std::vector<FilterValue> listed;
   for (size_t i = 0; i < (has_enough() ? best_count() : groups_.size()); ++i) {
     const bool is_full = groups_[i].hits.size() == options_.group_size;
-    if (is_full != has_enough()) listed.push_back(&groups_[i]);
+    if (is_full != has_enough()) listed.push_back(groups_[i].value);
   }
-  if (!listed.empty()) filters.push_back(MatchOf(has_enough() ? "any" : "except", listed));
+  if (!listed.empty()) {
+    filters.push_back(has_enough() ? WithValueIn(path, listed) : WithValueNotIn(path, listed));
+  }
   return AllOf(filters);
 }
 

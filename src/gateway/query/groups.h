@@ -8,6 +8,7 @@
 
 #include "base/budget.h"
 #include "gateway/gateway.h"
+#include "model/payload/filter_ref.h"
 #include "model/payload/path.h"
 #include "model/payload/predicate.h"
 
@@ -43,7 +44,7 @@ class GroupCollector {
   size_t point_count() const { return hits_.size(); }
   // Returns the filter for the next round. It matches unseen points in groups that are not full.
   // Once there are enough groups, it matches only the best groups.
-  std::string NextFilter() const;
+  FilterRef NextFilter() const;
 
   // Returns the best groups. A point is copied into each of its groups, with its payload only if
   // `has_payload`. Returns RESPONSE_TOO_LARGE if the total exceeds `bytes_max`.
@@ -58,7 +59,6 @@ class GroupCollector {
   // Adds the last element of hits_ to the group for `value`. Returns false if the group is full or
   // the value cannot be grouped.
   bool AddToGroup(PayloadValue value);
-  std::string MatchOf(const char* match_kind, const std::vector<const Group*>& groups) const;
   size_t best_count() const { return std::min(options_.group_count, groups_.size()); }
 
   const Options options_;

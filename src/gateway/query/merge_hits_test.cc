@@ -8,7 +8,7 @@
 #include "gateway/query/formula.h"
 #include "gateway/query/fusion.h"
 #include "gateway/query/mmr.h"
-#include "gateway/query/query_filter.h"
+#include "model/testing/json_filter.h"
 
 // Tests of the post-processing of hits: fusion, formulas and MMR.
 
@@ -79,8 +79,9 @@ TEST(FormulaTest, EvaluatesScoresAndPayloadFields) {
   EXPECT_EQ(*Score(Term(Op::kSum, {other, Field("a")}), R"({"a":null})",
                    {{"$score[1]", "10"}, {"a", "0.5"}}),
             10.5F);
-  const Expression condition{.op = Op::kCondition,
-                             .condition = R"({"must":[{"key":"tag","match":{"value":"new"}}]})"};
+  const Expression condition{
+      .op = Op::kCondition,
+      .condition = JsonFilter(R"({"must":[{"key":"tag","match":{"value":"new"}}]})")};
   EXPECT_EQ(*Score(Term(Op::kProduct, {score, condition}), R"({"tag":"new"})"), 2);
   EXPECT_EQ(*Score(Term(Op::kProduct, {score, condition}), R"({"tag":"old"})"), 0);
   const Expression time{.op = Op::kTimeField, .path = *PayloadPath::Parse("at")};
@@ -118,8 +119,10 @@ TEST(FormulaTest, ReportsEvaluationErrors) {
   EXPECT_EQ(*Score(quotient, R"({"n":0})"), 3);
   EXPECT_EQ(message({.op = Op::kScore, .prefetch = 2}, "{}"),
             "the formula refers to $score[2], but there are only 2 prefetches");
-  EXPECT_EQ(message({.op = Op::kCondition, .condition = R"({"must":[{"has_vector":"a"}]})"}, "{}"),
-            "has_vector is not supported in a formula");
+  EXPECT_EQ(
+      message({.op = Op::kCondition, .condition = JsonFilter(R"({"must":[{"has_vector":"a"}]})")},
+              "{}"),
+      "has_vector is not supported in a formula");
 }
 
 TEST(MmrTest, PrefersHitsUnlikeThoseSelected) {
@@ -164,16 +167,6 @@ TEST(ExampleVectorsTest, IdfFavorsRareIndices) {
   EXPECT_FLOAT_EQ(values[0], std::log(1.5F / 3.5F + 1));
   EXPECT_FLOAT_EQ(values[1], 2 * std::log(3.5F / 1.5F + 1));
   EXPECT_FLOAT_EQ(values[2], std::log(4.5F / 0.5F + 1));
-}
-
-TEST(QueryFilterTest, CombinesFilters) {
-  EXPECT_EQ(AllOf({"", ""}), "");
-  EXPECT_EQ(AllOf({"", "{\"must\":[]}"}), "{\"must\":[]}");
-  EXPECT_EQ(AnyOf({"{}", ""}), "");
-  const std::string filter =
-      AllOf({WithIds({PointId(1), PointId("a\"b")}), WithoutIds({PointId(2)})});
-  EXPECT_EQ(filter, R"({"must":[{"must":[{"has_id":[1,"a\"b"]}]},{"must_not":[{"has_id":[2]}]}]})");
-  EXPECT_TRUE(ParseFilter(filter).ok());
 }
 
 }  // namespace

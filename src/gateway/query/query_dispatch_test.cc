@@ -8,9 +8,9 @@
 #include <string>
 #include <vector>
 
-#include "gateway/query/query_filter.h"
 #include "gateway/query/query_plan.h"
 #include "gateway/testing/gateway_fixture.h"
+#include "model/testing/json_filter.h"
 
 // Tests of multi-stage queries on an in-memory cluster.
 
@@ -66,8 +66,8 @@ QueryTree Over(std::vector<QueryTree> prefetches, decltype(QueryTree::query) que
   return tree;
 }
 
-std::string TagFilter(std::string_view tag) {
-  return fmt::format(R"({{"must":[{{"key":"tag","match":{{"value":"{}"}}}}]}})", tag);
+FilterRef TagFilter(std::string_view tag) {
+  return JsonFilter(fmt::format(R"({{"must":[{{"key":"tag","match":{{"value":"{}"}}}}]}})", tag));
 }
 
 class QueryExecutionTest : public GatewayFixture {
@@ -201,7 +201,7 @@ TEST_F(QueryExecutionTest, ExcludesReferencedPoints) {
 
 TEST_F(QueryExecutionTest, OmitsPointsThatStopMatchingFilter) {
   Fill(1);
-  const std::string tenant = R"({"must":[{"key":"tenant","match":{"value":"a"}}]})";
+  const FilterRef tenant = JsonFilter(R"({"must":[{"key":"tenant","match":{"value":"a"}}]})");
   QueryTree prefetch = Nearest({1, 0}, 5);
   prefetch.filter = tenant;
   const std::vector<uint64_t> before = IdsOf(Over({prefetch}, FusionQuery{}));

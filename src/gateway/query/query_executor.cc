@@ -14,11 +14,11 @@
 #include "gateway/query/formula.h"
 #include "gateway/query/fusion.h"
 #include "gateway/query/mmr.h"
-#include "gateway/query/query_filter.h"
 #include "gateway/query/vector_lookup.h"
 #include "gateway/query/wait_group.h"
 #include "gateway/read_requests.h"
 #include "model/payload/filter_analysis.h"
+#include "model/payload/filter_ref.h"
 #include "model/select.h"
 #include "model/validation.h"
 
@@ -53,8 +53,8 @@ std::vector<PointId> IdsOf(const std::vector<QueryNode*>& nodes) {
 }
 
 // Returns the disjunction of the prefetches' filters. Every hit of `node` came from one of them.
-std::string PrefetchFilter(const QueryNode& node) {
-  std::vector<std::string> filters;
+FilterRef PrefetchFilter(const QueryNode& node) {
+  std::vector<FilterRef> filters;
   for (const QueryNode* prefetch : node.prefetches) {
     filters.push_back(AllOf({prefetch->tree->filter, PrefetchFilter(*prefetch)}));
   }
@@ -260,8 +260,8 @@ const std::vector<PointId>& QueryExecutor::ReferencedIds(const QueryNode& node) 
   return referenced_ids_[RootOf(node).position];
 }
 
-std::string QueryExecutor::FilterOf(const QueryNode& node) const {
-  std::vector<std::string> filters = {PrefetchFilter(node)};
+FilterRef QueryExecutor::FilterOf(const QueryNode& node) const {
+  std::vector<FilterRef> filters = {PrefetchFilter(node)};
   for (const QueryNode* at = &node; at != nullptr; at = at->parent) {
     filters.push_back(at->tree->filter);
   }
@@ -289,7 +289,7 @@ Status QueryExecutor::AddSearch(QueryNode* node) {
   // With MMR, the offset applies to the reranked hits, and all pages need the same candidates.
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   if (nearest != nullptr && nearest->mmr.has_value()) query.offset = 0;
-  std::string filter = FilterOf(*node);
+  FilterRef filter = FilterOf(*node);
   if (!node->prefetches.empty()) {
     filter = AllOf({WithIds(IdsOf(node->prefetches)), filter});
     query.params.set_exact(true);  // The prefetches yield few candidates.
@@ -301,7 +301,8 @@ Status QueryExecutor::AddSearch(QueryNode* node) {
     filter = AllOf({WithoutIds(referenced_ids), filter});
   }
   query.filter = std::move(filter);
-  VECTRON_RETURN_IF_ERROR(stage_memory_.Add(MemoryBytes(query)));
+  VECTRON_RETURN_IF_ERROR(
+      stage_memory_.Add(MemoryBytes(query) + query.filter.shape().memory_bytes));
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + MemoryBytes(query)));
   Select select = SelectFor(*node);
   // Send an invalid search separately, so that its error can identify the query.
@@ -327,7 +328,7 @@ Status QueryExecutor::AddScroll(QueryNode* node) {
   call.select = SelectFor(*node);
   call.query.limit = HitCountOf(tree);
   call.query.explain = RootOf(*node).tree->params.explain();
-  std::vector<std::string> filters = {FilterOf(*node)};
+  std::vector<FilterRef> filters = {FilterOf(*node)};
   if (!node->prefetches.empty()) filters.push_back(WithIds(IdsOf(node->prefetches)));
   if (!ReferencedIds(*node).empty()) filters.push_back(WithoutIds(ReferencedIds(*node)));
   call.query.filter = AllOf(filters);
@@ -336,7 +337,7 @@ Status QueryExecutor::AddScroll(QueryNode* node) {
   } else if (std::holds_alternative<SampleQuery>(tree.query)) {
     call.query.sample_seed = RandomSeed();
   }
-  return stage_memory_.Add(call.query.filter.size());
+  return stage_memory_.Add(call.query.filter.shape().memory_bytes);
 }
 
 void QueryExecutor::SendStage() {
@@ -454,7 +455,7 @@ void QueryExecutor::FetchRecords(size_t first) {
   });
   for (FetchCall& call : fetches_) {
     std::vector<PointId> ids = IdsOf({call.root});
-    const std::string filter = FilterOf(*call.root);
+    const FilterRef filter = FilterOf(*call.root);
     if (filter.empty()) {
       gateway_->Get(collection_, std::move(ids), select_, options_, calls->Into(&call.report));
       continue;

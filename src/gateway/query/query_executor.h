@@ -47,7 +47,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   // One document frequency lookup, shared by all queries with the same vector name and corpus.
   struct IdfCall {
     std::string vector_name;
-    std::string corpus;
+    FilterRef corpus;
     std::vector<uint32_t> indices;
     std::vector<QueryNode*> nodes;
     AggregationReport report;
@@ -86,7 +86,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   const std::vector<PointId>& ReferencedIds(const QueryNode& node) const;
   // Returns the filter that the node's hits must match, including the filters of its ancestors and
   // prefetches.
-  std::string FilterOf(const QueryNode& node) const;
+  FilterRef FilterOf(const QueryNode& node) const;
   Select SelectFor(const QueryNode& node) const;
 
   Gateway* const gateway_;

@@ -118,7 +118,7 @@ struct Expression {
   std::optional<double> constant = {};
   uint32_t prefetch = 0;
   PayloadPath path = {};
-  std::string condition = {};  // In the format of SearchQuery::filter.
+  FilterRef condition = {};
   GeoPoint origin = {};
   double scale = 1;
   double midpoint = 0.5;
@@ -147,7 +147,7 @@ struct QueryTree {
                FeedbackQuery, OrderBy, FusionQuery, FormulaQuery, SampleQuery>
       query;
   std::string vector_name;  // "" is the default vector.
-  std::string filter;       // See SearchQuery::filter. Also applies to the prefetches.
+  FilterRef filter;         // Also applies to the prefetches.
   uint32_t limit = 10;
   uint32_t offset = 0;  // For the root query.
   // The root's `explain` applies to all searches in the tree.
@@ -156,7 +156,7 @@ struct QueryTree {
       after;  // See SearchQuery. Only for a nearest query without prefetches.
   std::optional<LookupLocation> lookup_from;
   // A filter that selects the points for IDF statistics. Empty means all points.
-  std::string idf_corpus;
+  FilterRef idf_corpus;
 };
 
 // Returns limit + offset, or the largest count if that overflows.
@@ -180,7 +180,7 @@ struct GroupQuery {
 // Finds the nearest neighbors of each point in a random sample, within the sample.
 struct MatrixQuery {
   std::string vector_name;
-  std::string filter;          // In the format of SearchQuery::filter.
+  FilterRef filter;
   uint32_t sample_count = 10;  // At least 2.
   uint32_t limit = 3;          // Neighbors per point.
 };

@@ -22,11 +22,11 @@ inline const NamedVector* FindVector(const Point& point, std::string_view name) 
   return nullptr;
 }
 
-inline bool Passes(const std::string& filter, const Point& point) {
+inline bool Passes(const FilterRef& filter, const Point& point) {
   if (filter.empty()) return true;
   FilterSubject subject{&point.id, point.payload, {}};
   for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
-  return Matches(*ParseFilter(filter), subject).value();
+  return Matches(*CompileFilter(filter), subject).value();
 }
 
 inline float SparseScore(const QueryVector& query, const NamedVector& vector) {

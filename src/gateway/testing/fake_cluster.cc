@@ -65,6 +65,8 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
   }
 
   void Scroll(cluster::ScrollRequest request, Callback<cluster::ScrollResponse> done) override {
+    const Status valid = CompileFilter(request.query.filter).status();
+    if (!valid.ok()) return done(valid);
     Read<cluster::ScrollResponse>(
         request, std::move(done), [&](const auto&, const State& state, auto* response) {
           ++cluster_.scroll_count_;

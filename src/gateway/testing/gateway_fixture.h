@@ -84,7 +84,7 @@ class GatewayFixture : public ::testing::Test {
 
   uint64_t Count() {
     const auto count =
-        Await<CountReport>([&](auto done) { gateway_->Count(kName, "", {}, std::move(done)); });
+        Await<CountReport>([&](auto done) { gateway_->Count(kName, {}, {}, std::move(done)); });
     EXPECT_TRUE(count.ok()) << count.status();
     return count.ok() ? count->count : 0;
   }

@@ -1,7 +1,6 @@
 #include "model/payload/filter.h"
 
 #include <fmt/format.h>
-#include <simdjson.h>
 
 #include <algorithm>
 #include <cmath>
@@ -9,400 +8,236 @@
 
 #include "base/budget.h"
 #include "base/string_map.h"
-#include "model/payload/filter_analysis.h"
+#include "model/payload/datetime.h"
 #include "model/payload/filter_v1.h"
-#include "model/payload/predicate.h"
+#include "model/payload/index_message.h"
 #include "model/payload/uuid.h"
 #include "model/text/analysis_json.h"
 #include "model/text/text_analyzer.h"
+#include "vectron/model/filter.pb.h"
 
 namespace vectron {
 namespace {
 
-using Value = simdjson::dom::element;
-
-// The total over all lists in one filter. A parsed value takes tens of times the memory of its
-// text.
-constexpr size_t kFilterValuesMax = 1'000'000;
-// Per object. The largest is the kFilterAnalysisKey object, which has one member per payload index.
-constexpr size_t kMembersMax = 256;
-
-class FilterParser {
+// Validates a filter message and builds the form in which it is evaluated. The caller has checked
+// the message's size, which bounds the recursion.
+class FilterCompiler {
  public:
-  explicit FilterParser(FilterVersion version) : version_(version) {}
+  explicit FilterCompiler(const FilterSource& source) : source_(source) {}
 
-  StatusOr<Filter> Parse(std::string_view json) {
-    // Use the payload parser, because a range bound may be an integer wider than 64 bits.
-    PayloadParser parser;
-    const StatusOr<Value> parsed = parser.Parse(json);
-    if (!parsed.ok()) return InvalidArgument("filter: invalid JSON, or nested too deeply");
-    const Value root = *parsed;
+  StatusOr<Filter> Compile(const FilterRef& input) {
+    const Location root{nullptr, "filter"};
+    value_count_ = input.shape().value_count;
+    VECTRON_RETURN_IF_ERROR(SetOptions(input.message().options()));
     Filter filter;
-    if (root.is_null()) return filter;
-    // Read the index options first, because the conditions depend on them.
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(root, "filter", [&](std::string_view key, Value member, std::string at) {
-          if (key == kFilterUuidFieldsKey) return ReadUuidFields(member, at);
-          return key == kFilterAnalysisKey ? ReadAnalysis(member, at) : OkStatus();
-        }));
-    VECTRON_RETURN_IF_ERROR(ReadFilter(root, "filter", 0, &filter));
+    VECTRON_RETURN_IF_ERROR(CompileClauses(input.message(), root, &filter));
     return filter;
   }
 
  private:
-  static Status InvalidAt(std::string_view where, std::string_view what) {
-    return InvalidArgument(fmt::format("{}: {}", where, what));
+  using Bound = model::Range::Bound;
+
+  // A place in the filter, named as in the REST API. It is formatted only on error.
+  struct Location {
+    const Location* parent = nullptr;
+    std::string_view name;
+    int index = -1;  // The position in a list, if not negative.
+  };
+
+  std::string Format(const Location& at) const {
+    std::string text = at.parent == nullptr ? "" : Format(*at.parent) + ".";
+    text.append(at.name);
+    const auto& singles = source_.single_conditions;
+    const bool is_listed = at.index >= 0 && std::count(singles.begin(), singles.end(), text) == 0;
+    return is_listed ? fmt::format("{}[{}]", text, at.index) : text;
   }
-  static Status UnknownKey(std::string_view where, std::string_view key) {
-    return InvalidAt(where, fmt::format("'{}' is not supported; check the spelling", key));
+  Status InvalidAt(const Location& at, std::string_view what) const {
+    return InvalidArgument(fmt::format("{}: {}", Format(at), what));
   }
 
-  // Calls read(key, value, where) for each non-null member. `read` must reject unknown keys, and
-  // the caller must check for required ones.
-  template <typename Read>
-  static Status ReadMembers(Value value, const std::string& where, Read&& read) {
-    simdjson::dom::object object;
-    if (value.get(object) != simdjson::SUCCESS) return InvalidAt(where, "expected an object");
-    std::vector<std::string_view> seen;  // Small enough for a linear search.
-    for (const auto member : object) {
-      if (member.value.is_null()) continue;
-      if (std::find(seen.begin(), seen.end(), member.key) != seen.end()) {
-        return InvalidAt(where, fmt::format("'{}' appears twice", member.key));
-      }
-      if (seen.size() == kMembersMax) return InvalidAt(where, "too many members");
-      seen.push_back(member.key);
-      VECTRON_RETURN_IF_ERROR(read(std::string_view(member.key), member.value,
-                                   fmt::format("{}.{}", where, member.key)));
+  Status SetOptions(const model::IndexOptions& options) {
+    // "a" and "a[]" name the same index.
+    if (options.text_fields_size() > static_cast<int>(2 * kPayloadIndexesMax)) {
+      return MakeError(Reason::kLimitExceeded, "filter: too many index options");
     }
-    return OkStatus();
-  }
-  // Calls read(value, where) for each element.
-  template <typename Read>
-  static Status ReadElements(Value value, const std::string& where, Read&& read) {
-    simdjson::dom::array array;
-    if (value.get(array) != simdjson::SUCCESS) return InvalidAt(where, "expected an array");
-    size_t i = 0;
-    for (const Value element : array) {
-      VECTRON_RETURN_IF_ERROR(read(element, fmt::format("{}[{}]", where, i++)));
-    }
-    return OkStatus();
-  }
-
-  // Calls read(value) for each element of an array of scalars. Such arrays can be very long, so an
-  // element's location is formatted only on error.
-  template <typename Read>
-  Status ReadValues(Value value, const std::string& where, Read&& read) {
-    simdjson::dom::array array;
-    if (value.get(array) != simdjson::SUCCESS) return InvalidAt(where, "expected an array");
-    size_t i = 0;
-    for (const Value element : array) {
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
-      if (++value_count_ > kFilterValuesMax) {
-        return MakeError(
-            Reason::kLimitExceeded,
-            fmt::format("a filter lists more than {} values; use a stored id set for larger lists",
-                        kFilterValuesMax));
-      }
-      const Status status = read(element);
-      if (!status.ok()) return Annotate(status, fmt::format("{}[{}]", where, i));
-      ++i;
-    }
-    return OkStatus();
-  }
-
-  static Status ReadText(Value value, const std::string& where, std::string* out) {
-    std::string_view text;
-    if (value.get(text) != simdjson::SUCCESS) return InvalidAt(where, "expected a string");
-    out->assign(text);
-    return OkStatus();
-  }
-  static Status ReadNumber(Value value, const std::string& where, double* out) {
-    if (value.get(*out) == simdjson::SUCCESS) return OkStatus();
-    return InvalidAt(where, "expected a number");
-  }
-  static Status ReadBool(Value value, const std::string& where, std::optional<bool>* out) {
-    bool is_true = false;
-    if (value.get(is_true) != simdjson::SUCCESS) return InvalidAt(where, "expected true or false");
-    *out = is_true;
-    return OkStatus();
-  }
-  static Status ReadPath(Value value, const std::string& where, PayloadPath* out) {
-    std::string text;
-    VECTRON_RETURN_IF_ERROR(ReadText(value, where, &text));
-    StatusOr<PayloadPath> path = PayloadPath::Parse(text);
-    if (!path.ok()) return Annotate(path.status(), where);
-    *out = *std::move(path);
-    return OkStatus();
-  }
-
-  Status ReadAnalysis(Value value, const std::string& where) {
-    return ReadMembers(value, where, [&](std::string_view field, Value options, std::string at) {
-      TextAnalysis text;
+    for (const auto& field : options.text_fields()) {
+      TextAnalysis text = ToTextAnalysis(field.analysis());
       VECTRON_RETURN_IF_ERROR(
-          ReadMembers(options, at, [&](std::string_view key, Value option, const std::string&) {
-            return Annotate(SetTextOption(key, option, &text), at);
-          }));
-      VECTRON_RETURN_IF_ERROR(Annotate(NormalizeTextAnalysis(&text), at));
-      analyzers_[field] = TextAnalyzer::For(text);
-      return OkStatus();
-    });
-  }
-
-  Status ReadUuidFields(Value value, const std::string& where) {
-    return ReadValues(value, where, [&](Value each) {
-      std::string_view path;
-      if (each.get(path) != simdjson::SUCCESS) return InvalidArgument("expected a string");
-      uuid_fields_.emplace(path);
-      return OkStatus();
-    });
-  }
-
-  Status ReadFilter(Value value, const std::string& where, size_t depth, Filter* filter) {
-    if (depth > kFilterDepthMax) {
-      return MakeError(
-          Reason::kLimitExceeded,
-          fmt::format("{}: filters are nested more than {} deep", where, kFilterDepthMax));
+          Annotate(NormalizeTextAnalysis(&text), "filter.text_analysis." + field.path()));
+      analyzers_[field.path()] = TextAnalyzer::For(text);
     }
-    return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-      if (key == "must") return ReadConditions(member, at, depth, &filter->must);
-      if (key == "must_not") return ReadConditions(member, at, depth, &filter->must_not);
-      if (key == "should") return ReadConditions(member, at, depth, &filter->should);
-      if (key == "min_should") return ReadMinShould(member, at, depth, filter);
-      const bool is_option = key == kFilterAnalysisKey || key == kFilterUuidFieldsKey;
-      if (is_option && depth == 0) return OkStatus();  // Already read by Parse.
-      return UnknownKey(where, key);
-    });
-  }
-
-  Status ReadMinShould(Value value, const std::string& where, size_t depth, Filter* filter) {
-    bool has_count = false;
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (key == "conditions") return ReadConditions(member, at, depth, &filter->min_should);
-          if (key != "min_count") return UnknownKey(where, key);
-          has_count = member.get(filter->min_should_count) == simdjson::SUCCESS;
-          return has_count ? OkStatus() : InvalidAt(at, "expected a non-negative integer");
-        }));
-    return has_count ? OkStatus() : InvalidAt(where, "'min_count' is missing");
-  }
-
-  // Accepts an array of conditions or a single condition.
-  Status ReadConditions(Value value, const std::string& where, size_t depth,
-                        std::vector<Condition>* conditions) {
-    const auto read = [&](Value each, const std::string& at) -> Status {
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord));
-      if (++condition_count_ > kFilterConditionsMax) {
-        return MakeError(Reason::kLimitExceeded,
-                         fmt::format("a filter has more than {} conditions", kFilterConditionsMax));
-      }
-      return ReadCondition(each, at, depth + 1, &conditions->emplace_back());
-    };
-    return value.is_array() ? ReadElements(value, where, read) : read(value, where);
-  }
-
-  Status ReadCondition(Value value, const std::string& where, size_t depth, Condition* condition) {
-    simdjson::dom::object object;
-    if (value.get(object) != simdjson::SUCCESS) return InvalidAt(where, "expected an object");
-    const auto has = [&](std::string_view key) {
-      return object.at_key(key).error() == simdjson::SUCCESS;
-    };
-    if (has("key")) return ReadField(value, where, &condition->body.emplace<FieldCondition>());
-    for (const std::string_view key : {"must", "must_not", "should", "min_should"}) {
-      if (has(key)) return ReadFilter(value, where, depth, &condition->body.emplace<Filter>());
-    }
-    if (object.size() == 0) {
-      condition->body.emplace<Filter>();
-      return OkStatus();
-    }
-    if (object.size() != 1) return InvalidAt(where, "expected one condition, or a 'key'");
-    const std::string_view only_key = (*object.begin()).key;
-    if ((*object.begin()).value.is_null())
-      return InvalidAt(where, fmt::format("'{}' is null", only_key));
-    // A nested object is not a point, so the negation of these conditions would match everything.
-    const bool is_point_condition = only_key == "has_id" || only_key == "has_id_set" ||
-                                    only_key == "has_vector" || only_key == "slice";
-    if (is_point_condition && !outer_path_.empty()) {
-      return InvalidAt(
-          where,
-          fmt::format("'{}' applies to points, not to nested objects; move it outside 'nested'",
-                      only_key));
-    }
-    return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-      if (key == "is_empty" || key == "is_null") return ReadEmptyOrNull(key, member, at, condition);
-      if (key == "has_id") return ReadIds(member, at, &condition->body.emplace<HasId>());
-      if (key == "has_id_set") return ReadIdSet(member, at, &condition->body.emplace<HasIdSet>());
-      if (key == "has_vector") {
-        return ReadText(member, at, &condition->body.emplace<HasVector>().name);
-      }
-      if (key == "slice") return ReadSlice(member, at, &condition->body.emplace<Slice>());
-      if (key == "nested") return ReadNested(member, at, depth, &condition->body.emplace<Nested>());
-      return UnknownKey(where, key);
-    });
-  }
-
-  // Reads a condition such as {"is_empty": {"key": "a"}}.
-  static Status ReadEmptyOrNull(std::string_view name, Value value, const std::string& where,
-                                Condition* condition) {
-    auto& field = condition->body.emplace<FieldCondition>();
-    (name == "is_empty" ? field.is_empty : field.is_null) = true;
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          return key == "key" ? ReadPath(member, at, &field.path) : UnknownKey(where, key);
-        }));
-    return field.path.steps.empty() ? InvalidAt(where, "'key' is missing") : OkStatus();
-  }
-
-  Status ReadIds(Value value, const std::string& where, HasId* condition) {
-    VECTRON_RETURN_IF_ERROR(ReadValues(value, where, [&](Value each) -> Status {
-      uint64_t number = 0;
-      if (each.get(number) == simdjson::SUCCESS) {
-        condition->ids.emplace_back(number);
-        return OkStatus();
-      }
-      std::string_view text;
-      if (each.get(text) != simdjson::SUCCESS) {
-        return InvalidArgument("expected an id: a non-negative integer or a string");
-      }
-      StatusOr<PointId> id = PointId::FromString(CanonicalUuid(text).value_or(std::string(text)));
-      if (!id.ok()) return id.status();
-      condition->ids.push_back(*std::move(id));
-      return OkStatus();
-    }));
-    std::sort(condition->ids.begin(), condition->ids.end());
+    uuid_fields_.insert(options.uuid_fields().begin(), options.uuid_fields().end());
     return OkStatus();
   }
 
-  static Status ReadIdSet(Value value, const std::string& where, HasIdSet* set) {
-    VECTRON_RETURN_IF_ERROR(ReadText(value, where, &set->name));
-    return set->name.empty() ? InvalidAt(where, "the id set name is empty") : OkStatus();
+  Status CompileClauses(const model::Filter& in, const Location& at, Filter* out) {
+    if (in.has_options() && at.parent != nullptr) {
+      return InvalidAt(at, "only the outermost filter may have index options");
+    }
+    const auto compile = [&](const auto& list, std::string_view name, auto* conditions) -> Status {
+      conditions->resize(list.size());
+      for (int i = 0; i < list.size(); ++i) {
+        VECTRON_RETURN_IF_ERROR(CompileCondition(list[i], {&at, name, i}, &(*conditions)[i]));
+      }
+      return OkStatus();
+    };
+    out->min_should_count = in.min_should_count();
+    VECTRON_RETURN_IF_ERROR(compile(in.must(), "must", &out->must));
+    VECTRON_RETURN_IF_ERROR(compile(in.must_not(), "must_not", &out->must_not));
+    VECTRON_RETURN_IF_ERROR(compile(in.should(), "should", &out->should));
+    return compile(in.min_should(), "min_should.conditions", &out->min_should);
   }
 
-  static Status ReadSlice(Value value, const std::string& where, Slice* slice) {
-    int members = 0;
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (key != "total" && key != "index") return UnknownKey(where, key);
-          ++members;
-          const bool is_number =
-              member.get(key == "total" ? slice->total : slice->index) == simdjson::SUCCESS;
-          return is_number ? OkStatus() : InvalidAt(at, "expected a non-negative integer");
-        }));
-    if (members != 2) return InvalidAt(where, "expected a 'total' and an 'index'");
-    if (slice->total == 0) return InvalidAt(where, "the 'total' is 0, it must be at least 1");
-    if (slice->index < slice->total) return OkStatus();
+  Status CompileCondition(const model::Condition& in, const Location& at, Condition* out) {
+    if (in.has_nested_path()) {
+      return CompileNested(in, {&at, "nested"}, &out->body.emplace<Nested>());
+    }
+    switch (in.body_case()) {
+      case model::Condition::kField:
+        return CompileField(in.field(), at, &out->body.emplace<FieldCondition>());
+      case model::Condition::kFilter:
+        return CompileClauses(in.filter(), at, &out->body.emplace<Filter>());
+      case model::Condition::kHasId:
+        VECTRON_RETURN_IF_ERROR(RequirePoint(at, "has_id"));
+        return CompileIds(in.has_id(), {&at, "has_id"}, &out->body.emplace<HasId>());
+      case model::Condition::kHasVector:
+        out->body = HasVector{in.has_vector()};
+        return RequirePoint(at, "has_vector");
+      case model::Condition::kHasIdSet:
+        if (in.has_id_set().empty())
+          return InvalidAt({&at, "has_id_set"}, "the id set name is empty");
+        out->body = HasIdSet{in.has_id_set()};
+        return RequirePoint(at, "has_id_set");
+      case model::Condition::kSlice:
+        VECTRON_RETURN_IF_ERROR(RequirePoint(at, "slice"));
+        out->body = Slice{in.slice().total(), in.slice().index()};
+        return CheckSlice(in.slice(), {&at, "slice"});
+      case model::Condition::BODY_NOT_SET:
+        break;
+    }
+    return InvalidArgument("a condition of the filter is empty");
+  }
+
+  // A nested object is not a point, so the negation of these conditions would match everything.
+  Status RequirePoint(const Location& at, std::string_view name) const {
+    if (outer_path_.empty()) return OkStatus();
+    return InvalidAt(
+        at, fmt::format("'{}' applies to points, not to nested objects; move it outside 'nested'",
+                        name));
+  }
+
+  Status CompileIds(const model::IdList& in, const Location& at, HasId* out) const {
+    out->ids.reserve(in.numbers_size() + in.texts_size());
+    for (const uint64_t number : in.numbers()) out->ids.emplace_back(number);
+    for (const std::string& text : in.texts()) {
+      StatusOr<PointId> id = PointId::FromString(text);
+      if (!id.ok()) return Annotate(id.status(), Format(at));
+      out->ids.push_back(*std::move(id));
+    }
+    std::sort(out->ids.begin(), out->ids.end());
+    return OkStatus();
+  }
+
+  Status CheckSlice(const model::Slice& slice, const Location& at) const {
+    if (slice.total() == 0) return InvalidAt(at, "the 'total' is 0, it must be at least 1");
+    if (slice.index() < slice.total()) return OkStatus();
     // The "field" detail makes REST return 422, as Qdrant does for field validation errors.
     return MakeError(Reason::kInvalidArgument,
                      fmt::format("{}: the 'index' is {}, it must be less than the 'total' of {}",
-                                 where, slice->index, slice->total),
-                     {{"field", where}});
+                                 Format(at), slice.index(), slice.total()),
+                     {{"field", Format(at)}});
   }
 
-  Status ReadNested(Value value, const std::string& where, size_t depth, Nested* nested) {
-    Value key_value;
-    if (value.at_key("key").get(key_value) == simdjson::SUCCESS && !key_value.is_null()) {
-      VECTRON_RETURN_IF_ERROR(ReadPath(key_value, where + ".key", &nested->path));
-      using Step = PayloadPath::Step;
-      if (nested->path.steps.back().kind == Step::Kind::kKey) {
-        nested->path.steps.push_back({.kind = Step::Kind::kEveryElement, .key = {}});
-      }
-    }
+  Status CompileNested(const model::Condition& in, const Location& at, Nested* out) {
+    StatusOr<PayloadPath> path = ParseNestedPath(in.nested_path());
+    if (!path.ok()) return Annotate(path.status(), Format({&at, "key"}));
+    if (!in.has_filter()) return InvalidAt(at, "'filter' is missing");
+    out->path = *std::move(path);
     const size_t outer_size = outer_path_.size();
-    outer_path_ += nested->path.ToString() + ".";
-    bool has_filter = false;
-    const Status status =
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (key == "key") return OkStatus();
-          if (key != "filter") return UnknownKey(where, key);
-          has_filter = true;
-          return ReadFilter(member, at, depth, &nested->filter);
-        });
+    outer_path_ += out->path.ToString() + ".";
+    const Status status = CompileClauses(in.filter(), {&at, "filter"}, &out->filter);
     outer_path_.resize(outer_size);
-    VECTRON_RETURN_IF_ERROR(status);
-    if (nested->path.steps.empty()) return InvalidAt(where, "'key' is missing");
-    return has_filter ? OkStatus() : InvalidAt(where, "'filter' is missing");
+    return status;
   }
 
-  Status ReadField(Value value, const std::string& where, FieldCondition* field) {
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (key == "key") return ReadPath(member, at, &field->path);
-          if (key == "match") return ReadMatch(member, at, field);
-          if (key == "range") return ReadRange(member, at, field);
-          if (key == "geo_bounding_box") return ReadBox(member, at, &Add<GeoBox>(field));
-          if (key == "geo_radius") return ReadCircle(member, at, &Add<GeoCircle>(field));
-          if (key == "geo_polygon") return ReadPolygon(member, at, &Add<GeoPolygon>(field));
-          if (key == "is_empty") return ReadBool(member, at, &field->is_empty);
-          if (key == "is_null") return ReadBool(member, at, &field->is_null);
-          if (key == "values_count") return ReadCount(member, at, &field->count.emplace());
-          return UnknownKey(where, key);
-        }));
-    if (field->path.steps.empty()) return InvalidAt(where, "'key' is null");
-    field->version = version_;
-    for (ValuePredicate& predicate : field->predicates) {
-      if (auto* values = std::get_if<MatchValues>(&predicate)) PrepareValues(field->path, values);
-      auto* const match = std::get_if<MatchText>(&predicate);
-      if (match != nullptr) VECTRON_RETURN_IF_ERROR(PrepareText(field->path, where, match));
-    }
-    const int kind_count =
-        (field->predicates.empty() ? 0 : 1) + (field->count.has_value() ? 1 : 0) +
-        (field->is_empty.has_value() ? 1 : 0) + (field->is_null.has_value() ? 1 : 0);
-    if (kind_count == 1) return OkStatus();
+  Status CompileField(const model::FieldCondition& in, const Location& at, FieldCondition* out) {
+    StatusOr<PayloadPath> path = PayloadPath::Parse(in.path());
+    if (!path.ok()) return Annotate(path.status(), Format({&at, "key"}));
+    const int kind_count = static_cast<int>(!in.predicates().empty()) + in.has_values_count() +
+                           in.has_is_empty() + in.has_is_null();
     if (kind_count > 1) {
-      return InvalidAt(where,
+      return InvalidAt(at,
                        "'values_count', 'is_empty' and 'is_null' must be separate conditions; put "
                        "each in its own object with a 'key'");
     }
-    // The "condition" detail marks this as a semantic error rather than a syntax error.
-    return MakeError(Reason::kInvalidArgument,
-                     fmt::format("{}: At least one field condition must be specified", where),
-                     {{"condition", where}});
-  }
-
-  template <typename Predicate>
-  static Predicate& Add(FieldCondition* field) {
-    return std::get<Predicate>(field->predicates.emplace_back(Predicate()));
-  }
-
-  Status ReadMatch(Value value, const std::string& where, FieldCondition* field) {
-    simdjson::dom::object object;
-    if (value.get(object) != simdjson::SUCCESS || object.size() != 1) {
-      return InvalidAt(where, "expected an object with one member");
+    if (kind_count == 0) {
+      // The "condition" detail marks this as a semantic error rather than a syntax error.
+      return MakeError(
+          Reason::kInvalidArgument,
+          fmt::format("{}: At least one field condition must be specified", Format(at)),
+          {{"condition", Format(at)}});
     }
-    return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-      if (key == "value") {
-        return Annotate(ReadMatchValue(member, &Add<MatchValues>(field)), at);
-      }
-      if (key == "any" || key == "except") {
-        auto& match = Add<MatchValues>(field);
-        if (key == "except") match.kind = MatchValues::Kind::kExcept;
-        return ReadValues(member, at, [&](Value each) {
-          if (each.is_bool()) return InvalidArgument("expected a string or an integer");
-          return ReadMatchValue(each, &match);
-        });
-      }
-      auto& match = Add<MatchText>(field);
-      if (key == "prefix") {
-        match.kind = MatchText::Kind::kPrefix;
-      } else if (key == "substring") {
-        match.kind = MatchText::Kind::kSubstring;
-      } else if (key == "text_any") {
-        match.kind = MatchText::Kind::kAny;
-      } else if (key == "phrase") {
-        match.kind = MatchText::Kind::kPhrase;
-      } else if (key != "text") {
-        return UnknownKey(where, key);
-      }
-      return ReadText(member, at, &match.text);
-    });
+    // JSON can express one match, one range and three geo predicates.
+    if (in.predicates_size() > 5) return InvalidAt(at, "too many predicates");
+    out->path = *std::move(path);
+    out->version = source_.version;
+    if (in.has_is_empty()) out->is_empty = in.is_empty();
+    if (in.has_is_null()) out->is_null = in.is_null();
+    for (const model::Predicate& predicate : in.predicates()) {
+      VECTRON_RETURN_IF_ERROR(
+          CompilePredicate(predicate, out->path, at, &out->predicates.emplace_back()));
+    }
+    if (!in.has_values_count()) return OkStatus();
+    const auto count_of = [&](const Bound& bound, const Location& where) -> StatusOr<uint64_t> {
+      if (bound.has_unsigned_integer()) return bound.unsigned_integer();
+      return InvalidAt(where, "expected a non-negative integer");
+    };
+    return CompileBounds(in.values_count(), {&at, "values_count"}, count_of, &out->count.emplace());
   }
 
-  void PrepareValues(const PayloadPath& path, MatchValues* match) const {
+  Status CompilePredicate(const model::Predicate& in, const PayloadPath& path, const Location& at,
+                          ValuePredicate* out) {
+    switch (in.body_case()) {
+      case model::Predicate::kAnyOf:
+        return CompileValues(in.any_of(), path, &out->emplace<MatchValues>());
+      case model::Predicate::kNoneOf:
+        *out = MatchValues{.kind = MatchValues::Kind::kExcept};
+        return CompileValues(in.none_of(), path, &std::get<MatchValues>(*out));
+      case model::Predicate::kText:
+        return CompileText(in.text(), path, at, &out->emplace<MatchText>());
+      case model::Predicate::kRange:
+        return CompileRange(in.range(), path, {&at, "range"}, out);
+      case model::Predicate::kGeoBox:
+        return CompileBox(in.geo_box(), {&at, "geo_bounding_box"}, &out->emplace<GeoBox>());
+      case model::Predicate::kGeoCircle:
+        return CompileCircle(in.geo_circle(), {&at, "geo_radius"}, &out->emplace<GeoCircle>());
+      case model::Predicate::kGeoPolygon:
+        return CompilePolygon(in.geo_polygon(), {&at, "geo_polygon"}, &out->emplace<GeoPolygon>());
+      case model::Predicate::BODY_NOT_SET:
+        break;
+    }
+    return InvalidArgument(fmt::format("the condition on '{}' has no predicate", path.ToString()));
+  }
+
+  Status CompileValues(const model::ValueList& in, const PayloadPath& path,
+                       MatchValues* out) const {
+    out->strings.assign(in.strings().begin(), in.strings().end());
+    out->integers.assign(in.integers().begin(), in.integers().end());
+    out->integers.insert(out->integers.end(), in.unsigned_integers().begin(),
+                         in.unsigned_integers().end());
+    if (in.has_boolean()) {
+      if (out->kind != MatchValues::Kind::kAny || !out->strings.empty() || !out->integers.empty()) {
+        return InvalidArgument("a boolean is allowed only as the sole value of any_of");
+      }
+      out->boolean = in.boolean();
+    }
     if (!uuid_fields_.empty() && uuid_fields_.contains(outer_path_ + path.ToString())) {
-      match->compares_uuids = true;
-      for (std::string& text : match->strings) text = CanonicalUuidValue(text).value_or(text);
+      out->compares_uuids = true;
+      for (std::string& text : out->strings) text = CanonicalUuidValue(text).value_or(text);
     }
-    std::sort(match->strings.begin(), match->strings.end());
-    std::sort(match->integers.begin(), match->integers.end());
+    std::sort(out->strings.begin(), out->strings.end());
+    std::sort(out->integers.begin(), out->integers.end());
+    return OkStatus();
   }
 
   static void Tokenize(MatchText* match) {
@@ -430,7 +265,15 @@ class FilterParser {
     match->tokens = is_phrase && !is_multilingual ? match->phrase : tokens_as(Role::kQuery);
   }
 
-  Status PrepareText(const PayloadPath& path, const std::string& where, MatchText* match) {
+  Status CompileText(const model::TextMatch& in, const PayloadPath& path, const Location& at,
+                     MatchText* match) {
+    using Kind = MatchText::Kind;
+    // Indexed by model::TextMatch::Kind.
+    constexpr Kind kKinds[model::TextMatch::Kind_ARRAYSIZE] = {
+        Kind::kAll, Kind::kAny, Kind::kPhrase, Kind::kPrefix, Kind::kSubstring};
+    if (!model::TextMatch::Kind_IsValid(in.kind())) return InvalidAt(at, "unknown text match kind");
+    match->kind = kKinds[in.kind()];
+    match->text = in.text();
     if (!match->uses_tokens()) return OkStatus();
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(match->text.size() * work::kTokenizedByte));
     const bool is_phrase = match->kind == MatchText::Kind::kPhrase;
@@ -439,17 +282,17 @@ class FilterParser {
       match->has_index = true;
       match->analyzer = found->second;
       if (is_phrase && !match->analyzer->analysis().phrase_matching.value_or(false)) {
-        return InvalidAt(where, "a phrase needs a text index with phrase_matching");
+        return InvalidAt(at, "a phrase needs a text index with phrase_matching");
       }
     }
-    if (version_ == FilterVersion::kV2) match->version = TextVersion::kV2;
-    version_ == FilterVersion::kV1 ? filter_v1::Tokenize(match) : Tokenize(match);
+    if (source_.version == FilterVersion::kV2) match->version = TextVersion::kV2;
+    source_.version == FilterVersion::kV1 ? filter_v1::Tokenize(match) : Tokenize(match);
     if (std::max(match->tokens.size(), match->phrase.size()) > kFilterTokensMax) {
       return MakeError(Reason::kLimitExceeded, fmt::format("{}: the text has more than {} tokens",
-                                                           where, kFilterTokensMax));
+                                                           Format(at), kFilterTokensMax));
     }
     // Version 1 keeps a phrase in `tokens`, so they must stay unsorted.
-    if (version_ == FilterVersion::kV1) return OkStatus();
+    if (source_.version == FilterVersion::kV1) return OkStatus();
     value_count_ += std::max(match->tokens.size(), match->phrase.size());
     if (value_count_ > kFilterValuesMax) {
       return MakeError(
@@ -462,135 +305,93 @@ class FilterParser {
     return OkStatus();
   }
 
-  static Status ReadMatchValue(Value value, MatchValues* match) {
-    std::string_view text;
-    bool boolean = false;
-    if (value.get(text) == simdjson::SUCCESS) {
-      match->strings.emplace_back(text);
-    } else if (value.is_int64() || value.is_uint64()) {
-      match->integers.push_back(*NumberOf(value));
-    } else if (value.get(boolean) == simdjson::SUCCESS) {
-      match->boolean = boolean;
-    } else {
-      return InvalidArgument("expected a string, a 64-bit integer, true or false");
-    }
+  // Sets each bound that is present to convert(bound, location).
+  template <typename T, typename Convert>
+  static Status CompileBounds(const model::Range& in, const Location& at, const Convert& convert,
+                              Bounds<T>* out) {
+    const auto set = [&](const Bound& bound, std::string_view name, std::optional<T>* value) {
+      const StatusOr<T> converted = convert(bound, Location{&at, name});
+      if (converted.ok()) *value = *converted;
+      return converted.status();
+    };
+    if (in.has_gt()) VECTRON_RETURN_IF_ERROR(set(in.gt(), "gt", &out->gt));
+    if (in.has_gte()) VECTRON_RETURN_IF_ERROR(set(in.gte(), "gte", &out->gte));
+    if (in.has_lt()) VECTRON_RETURN_IF_ERROR(set(in.lt(), "lt", &out->lt));
+    if (in.has_lte()) VECTRON_RETURN_IF_ERROR(set(in.lte(), "lte", &out->lte));
     return OkStatus();
   }
 
-  // Returns the member of `bounds` for "gt", "gte", "lt" or "lte", or null for other keys.
-  template <typename T>
-  static std::optional<T>* BoundOf(std::string_view key, Bounds<T>* bounds) {
-    if (key == "gt") return &bounds->gt;
-    if (key == "gte") return &bounds->gte;
-    if (key == "lt") return &bounds->lt;
-    if (key == "lte") return &bounds->lte;
-    return nullptr;
+  Status CompileRange(const model::Range& in, const PayloadPath& path, const Location& at,
+                      ValuePredicate* out) const {
+    const auto time_of = [&](const Bound& bound, const Location& where) -> StatusOr<int64_t> {
+      if (!bound.has_datetime()) return InvalidAt(at, "expected numbers or dates, not both");
+      const std::optional<int64_t> time = source_.version == FilterVersion::kV1
+                                              ? filter_v1::ParseTimeUs(bound.datetime())
+                                              : ParseTimeUs(bound.datetime());
+      if (time.has_value()) return *time;
+      return InvalidAt(where, "expected a number, or a date such as 2023-02-08T10:49:00Z");
+    };
+    const auto number_of = [&](const Bound& bound, const Location& where) -> StatusOr<ExactNumber> {
+      if (bound.has_integer()) return static_cast<ExactNumber>(bound.integer());
+      if (bound.has_unsigned_integer()) return static_cast<ExactNumber>(bound.unsigned_integer());
+      if (!bound.has_number()) return InvalidAt(where, "expected a number");
+      if (std::isfinite(bound.number())) return static_cast<ExactNumber>(bound.number());
+      return InvalidArgument(fmt::format("the condition on '{}' has a non-finite bound: {}",
+                                         path.ToString(), bound.number()));
+    };
+    const bool has_times = in.gt().has_datetime() || in.gte().has_datetime() ||
+                           in.lt().has_datetime() || in.lte().has_datetime();
+    return has_times ? CompileBounds(in, at, time_of, &out->emplace<TimeRange>().bounds)
+                     : CompileBounds(in, at, number_of, &out->emplace<NumberRange>());
   }
 
-  // Reads a numeric range or a datetime range.
-  Status ReadRange(Value value, const std::string& where, FieldCondition* field) const {
-    NumberRange numbers;
-    TimeRange times;
-    bool has_times = false;
-    bool has_numbers = false;
+  Status CompilePoint(const model::GeoPoint& in, const Location& at, GeoPoint* out) const {
+    *out = {in.lat(), in.lon()};
+    if (std::abs(in.lat()) <= 90 && std::abs(in.lon()) <= 180) return OkStatus();
+    return InvalidAt(at, "expected a 'lat' from -90 to 90 and a 'lon' from -180 to 180");
+  }
+
+  Status CompileBox(const model::GeoBox& in, const Location& at, GeoBox* out) const {
+    VECTRON_RETURN_IF_ERROR(CompilePoint(in.top_left(), {&at, "top_left"}, &out->top_left));
     VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (BoundOf(key, &numbers) == nullptr) return UnknownKey(where, key);
-          std::string_view text;
-          if (member.get(text) != simdjson::SUCCESS) {
-            has_numbers = true;
-            *BoundOf(key, &numbers) = NumberOf(member);
-            return member.is_number() ? OkStatus() : InvalidAt(at, "expected a number");
-          }
-          has_times = true;
-          *BoundOf(key, &times.bounds) =
-              version_ == FilterVersion::kV1 ? filter_v1::ParseTimeUs(text) : ParseTimeUs(text);
-          if (BoundOf(key, &times.bounds)->has_value()) return OkStatus();
-          return InvalidAt(at, "expected a number, or a date such as 2023-02-08T10:49:00Z");
-        }));
-    if (has_times && has_numbers) return InvalidAt(where, "expected numbers or dates, not both");
-    field->predicates.push_back(has_times ? ValuePredicate(times) : ValuePredicate(numbers));
-    return OkStatus();
+        CompilePoint(in.bottom_right(), {&at, "bottom_right"}, &out->bottom_right));
+    if (in.has_top_left() && in.has_bottom_right()) return OkStatus();
+    return InvalidAt(at, "expected 'top_left' and 'bottom_right'");
   }
 
-  static Status ReadCount(Value value, const std::string& where, Bounds<uint64_t>* bounds) {
-    return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-      auto* const bound = BoundOf(key, bounds);
-      if (bound == nullptr) return UnknownKey(where, key);
-      if (member.get(bound->emplace()) == simdjson::SUCCESS) return OkStatus();
-      return InvalidAt(at, "expected a non-negative integer");
-    });
-  }
-
-  static Status ReadPoint(Value value, const std::string& where, GeoPoint* point) {
-    point->lat = point->lon = HUGE_VAL;
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (key == "lat") return ReadNumber(member, at, &point->lat);
-          if (key == "lon") return ReadNumber(member, at, &point->lon);
-          return UnknownKey(where, key);
-        }));
-    if (std::abs(point->lat) <= 90 && std::abs(point->lon) <= 180) return OkStatus();
-    return InvalidAt(where, "expected a 'lat' from -90 to 90 and a 'lon' from -180 to 180");
-  }
-
-  static Status ReadBox(Value value, const std::string& where, GeoBox* box) {
-    int corners = 0;
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          ++corners;
-          if (key == "top_left") return ReadPoint(member, at, &box->top_left);
-          if (key == "bottom_right") return ReadPoint(member, at, &box->bottom_right);
-          return UnknownKey(where, key);
-        }));
-    return corners == 2 ? OkStatus() : InvalidAt(where, "expected 'top_left' and 'bottom_right'");
-  }
-
-  Status ReadCircle(Value value, const std::string& where, GeoCircle* circle) const {
-    int members = 0;
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          ++members;
-          if (key == "center") return ReadPoint(member, at, &circle->center);
-          if (key == "radius") return ReadNumber(member, at, &circle->radius_m);
-          return UnknownKey(where, key);
-        }));
-    if (circle->radius_m < 0 && version_ >= FilterVersion::kV3) {
-      return InvalidAt(where,
-                       fmt::format("the radius is {}, it must be at least 0", circle->radius_m));
+  Status CompileCircle(const model::GeoCircle& in, const Location& at, GeoCircle* out) const {
+    VECTRON_RETURN_IF_ERROR(CompilePoint(in.center(), {&at, "center"}, &out->center));
+    out->radius_m = in.radius_m();
+    if (in.radius_m() < 0 && source_.version >= FilterVersion::kV3) {
+      return InvalidAt(at, fmt::format("the radius is {}, it must be at least 0", in.radius_m()));
     }
-    return members == 2 ? OkStatus() : InvalidAt(where, "expected a 'center' and a 'radius'");
+    if (in.has_center() && in.has_radius_m() && std::isfinite(in.radius_m())) return OkStatus();
+    return InvalidAt(at, "expected a 'center' and a 'radius'");
   }
 
-  static Status ReadRing(Value value, const std::string& where, std::vector<GeoPoint>* ring) {
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (key != "points") return UnknownKey(where, key);
-          return ReadElements(member, at, [&](Value each, const std::string& place) {
-            return ReadPoint(each, place, &ring->emplace_back());
-          });
-        }));
+  Status CompileRing(const model::GeoPolygon::Ring& in, const Location& at,
+                     std::vector<GeoPoint>* ring) const {
+    for (int i = 0; i < in.points_size(); ++i) {
+      VECTRON_RETURN_IF_ERROR(
+          CompilePoint(in.points(i), {&at, "points", i}, &ring->emplace_back()));
+    }
     const bool is_closed = ring->size() >= 4 && ring->front().lat == ring->back().lat &&
                            ring->front().lon == ring->back().lon;
     if (is_closed) return OkStatus();
-    return InvalidAt(where, "expected at least 4 'points', with the last equal to the first");
+    return InvalidAt(at, "expected at least 4 'points', with the last equal to the first");
   }
 
-  static Status ReadPolygon(Value value, const std::string& where, GeoPolygon* polygon) {
-    VECTRON_RETURN_IF_ERROR(
-        ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
-          if (key == "exterior") return ReadRing(member, at, &polygon->exterior);
-          if (key != "interiors") return UnknownKey(where, key);
-          return ReadElements(member, at, [&](Value each, const std::string& place) {
-            return ReadRing(each, place, &polygon->interiors.emplace_back());
-          });
-        }));
-    return polygon->exterior.empty() ? InvalidAt(where, "'exterior' is missing") : OkStatus();
+  Status CompilePolygon(const model::GeoPolygon& in, const Location& at, GeoPolygon* out) const {
+    if (!in.has_exterior()) return InvalidAt(at, "'exterior' is missing");
+    for (int i = 0; i < in.interiors_size(); ++i) {
+      VECTRON_RETURN_IF_ERROR(
+          CompileRing(in.interiors(i), {&at, "interiors", i}, &out->interiors.emplace_back()));
+    }
+    return CompileRing(in.exterior(), {&at, "exterior"}, &out->exterior);
   }
 
-  const FilterVersion version_;
-  size_t condition_count_ = 0;
-  size_t value_count_ = 0;
+  const FilterSource& source_;
+  size_t value_count_ = 0;  // Listed values and tokens.
   StringSet uuid_fields_;
   StringMap<std::shared_ptr<const TextAnalyzer>> analyzers_;  // Keyed by field path.
   std::string outer_path_;  // For example, "a[]." inside a Nested condition on "a".
@@ -614,10 +415,40 @@ bool Filter::empty() const {
   return must.empty() && must_not.empty() && should.empty() && min_should_count == 0;
 }
 
-StatusOr<Filter> ParseFilter(std::string_view json, FilterVersion version) {
-  if (json.empty()) return Filter();
-  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(json.size() * work::kParsedByte));
-  return FilterParser(version).Parse(json);
+StatusOr<PayloadPath> ParseNestedPath(std::string_view text) {
+  using Kind = PayloadPath::Step::Kind;
+  VECTRON_ASSIGN_OR_RETURN(PayloadPath path, PayloadPath::Parse(text));
+  if (path.steps.back().kind == Kind::kKey) path.steps.push_back({.kind = Kind::kEveryElement});
+  return path;
+}
+
+Status CheckFilterShape(const FilterRef::Shape& shape) {
+  const auto exceeded = [](std::string_view what, size_t limit) {
+    return MakeError(Reason::kLimitExceeded, fmt::format(fmt::runtime(what), limit));
+  };
+  if (shape.depth > kFilterDepthMax) {
+    return exceeded("filters are nested more than {} deep", kFilterDepthMax);
+  }
+  if (shape.condition_count > kFilterConditionsMax) {
+    return exceeded("a filter has more than {} conditions", kFilterConditionsMax);
+  }
+  if (shape.value_count > kFilterValuesMax) {
+    return exceeded("a filter lists more than {} values; use a stored id set for larger lists",
+                    kFilterValuesMax);
+  }
+  return OkStatus();
+}
+
+StatusOr<Filter> CompileFilter(const FilterRef& filter, const FilterSource& source) {
+  if (filter.empty()) return Filter();
+  const FilterRef::Shape shape = filter.shape();
+  VECTRON_RETURN_IF_ERROR(CheckFilterShape(shape));
+  if (!source.is_charged) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(filter.ByteSize() * work::kParsedByte +
+                                             shape.condition_count * work::kRecord +
+                                             shape.value_count * work::kLookup));
+  }
+  return FilterCompiler(source).Compile(filter);
 }
 
 }  // namespace vectron

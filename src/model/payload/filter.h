@@ -10,12 +10,13 @@
 #include <vector>
 
 #include "base/error.h"
+#include "model/payload/filter_ref.h"
 #include "model/payload/number.h"
 #include "model/payload/path.h"
 #include "model/point.h"
 #include "model/text/text_version.h"
 
-// Filters on points. A filter is serialized as JSON text in the REST API's format, and parsed where
+// The compiled form of filters. A filter travels as a message (filter_ref.h), and is compiled where
 // it is evaluated.
 
 namespace vectron {
@@ -169,13 +170,27 @@ struct Condition {
 
 inline constexpr size_t kFilterConditionsMax = 4'096;
 inline constexpr size_t kFilterDepthMax = 32;
-inline constexpr size_t kFilterTokensMax = 4'096;  // Per text condition.
+inline constexpr size_t kFilterValuesMax = 1'000'000;  // Over all lists and texts.
+inline constexpr size_t kFilterTokensMax = 4'096;      // Per text condition.
 
-// Parses a JSON filter. "" and "null" yield an empty filter. The filter may carry index options
-// (see payload/filter_analysis.h). Fails with LIMIT_EXCEEDED, or with INVALID_ARGUMENT and the
-// location of the error.
-StatusOr<Filter> ParseFilter(std::string_view json,
-                             FilterVersion version = FilterVersion::kCurrent);
+// Returns LIMIT_EXCEEDED if a filter is too deep or too large. Takes constant time.
+Status CheckFilterShape(const FilterRef::Shape& shape);
+
+// What CompileFilter needs to know about a message that was converted from JSON.
+struct FilterSource {
+  FilterVersion version = FilterVersion::kCurrent;
+  bool is_charged = false;  // The work for its bytes, conditions and values is already charged.
+  // The clauses that had one condition instead of an array. Error locations omit their index.
+  std::vector<std::string> single_conditions = {};
+};
+
+// Validates an untrusted filter and prepares it for evaluation. Fails with LIMIT_EXCEEDED, or with
+// INVALID_ARGUMENT and the location of the error. The work that it charges to this thread's budget
+// is part of the shard command format.
+StatusOr<Filter> CompileFilter(const FilterRef& filter, const FilterSource& source = {});
+
+// Parses the path of a nested condition. "a" means "a[]".
+StatusOr<PayloadPath> ParseNestedPath(std::string_view text);
 
 // Provides access to the stored id sets that filters reference.
 class IdSets {

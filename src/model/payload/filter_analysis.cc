@@ -3,13 +3,12 @@
 #include <algorithm>
 #include <map>
 #include <set>
+#include <string>
 #include <utility>
-#include <variant>
-#include <vector>
 
 #include "model/payload/filter.h"
-#include "model/payload/json_writer.h"
-#include "model/text/analysis_json.h"
+#include "model/payload/index_message.h"
+#include "vectron/model/filter.pb.h"
 
 namespace vectron {
 namespace {
@@ -24,62 +23,61 @@ const PayloadIndex* FindIndex(const PayloadSchema& schema, const std::string& pa
   return nullptr;
 }
 
-struct IndexOptions {
+struct NeededOptions {
   std::map<std::string, const TextAnalysis*> text_fields;
   std::set<std::string> uuid_fields;
 };
 
-IndexOptions MissingOptions(const PayloadSchema& schema, const Filter& filter) {
-  IndexOptions options;
-  ForEachCondition(filter, "", [&](const Condition& condition, const std::string& outer) {
-    const auto* const field = std::get_if<FieldCondition>(&condition.body);
-    if (field == nullptr) return;
-    const std::string path = outer + field->path.ToString();
-    for (const ValuePredicate& predicate : field->predicates) {
-      const auto* const text = std::get_if<MatchText>(&predicate);
-      if (text != nullptr && text->uses_tokens() && !text->has_index) {
-        const PayloadIndex* const index = FindIndex(schema, path, PayloadType::kText);
-        if (index != nullptr) options.text_fields[path] = &index->text;
+// `outer` is the path of the enclosing nested conditions. Skips invalid paths.
+void CollectOptions(const PayloadSchema& schema, const model::Filter& filter,
+                    const std::string& outer, NeededOptions* options) {
+  for (const auto* clause :
+       {&filter.must(), &filter.must_not(), &filter.should(), &filter.min_should()}) {
+    for (const model::Condition& condition : *clause) {
+      if (condition.has_nested_path()) {
+        const PayloadPath array = ParseNestedPath(condition.nested_path()).value_or(PayloadPath());
+        CollectOptions(schema, condition.filter(), outer + array.ToString() + ".", options);
+      } else if (condition.has_filter()) {
+        CollectOptions(schema, condition.filter(), outer, options);
       }
-      const auto* const values = std::get_if<MatchValues>(&predicate);
-      if (values != nullptr && !values->compares_uuids &&
-          FindIndex(schema, path, PayloadType::kUuid) != nullptr) {
-        options.uuid_fields.insert(path);
+      for (const model::Predicate& predicate : condition.field().predicates()) {
+        const StatusOr<PayloadPath> field = PayloadPath::Parse(condition.field().path());
+        if (!field.ok()) break;
+        const std::string path = outer + field->ToString();
+        if (predicate.has_text() && predicate.text().kind() != model::TextMatch::PREFIX &&
+            predicate.text().kind() != model::TextMatch::SUBSTRING) {
+          const PayloadIndex* const index = FindIndex(schema, path, PayloadType::kText);
+          if (index != nullptr) options->text_fields[path] = &index->text;
+        } else if ((predicate.has_any_of() || predicate.has_none_of()) &&
+                   FindIndex(schema, path, PayloadType::kUuid) != nullptr) {
+          options->uuid_fields.insert(path);
+        }
       }
     }
-  });
-  return options;
+  }
 }
 
 }  // namespace
 
-bool AddIndexOptions(const PayloadSchema& schema, std::string* filter) {
+bool AddIndexOptions(const PayloadSchema& schema, FilterRef* filter) {
   const auto has_options = [](const auto& field) {
     return field.second.type == PayloadType::kText || field.second.type == PayloadType::kUuid;
   };
-  if (std::none_of(schema.begin(), schema.end(), has_options)) return false;
-  const StatusOr<Filter> parsed = ParseFilter(*filter);
-  if (!parsed.ok() || parsed->empty()) return false;
-  const IndexOptions options = MissingOptions(schema, *parsed);
-  std::string members;
-  JsonWriter json(&members);
-  if (!options.text_fields.empty()) {
-    json.Key(kFilterAnalysisKey).Begin('{');
-    for (const auto& [path, analysis] : options.text_fields) {
-      json.Key(path).Begin('{');
-      AppendTextOptions(*analysis, &members);
-      json.End('}');
-    }
-    json.End('}');
+  if (filter->message().has_options() || std::none_of(schema.begin(), schema.end(), has_options)) {
+    return false;
   }
-  if (!options.uuid_fields.empty()) {
-    json.Key(kFilterUuidFieldsKey).Begin('[');
-    for (const std::string& path : options.uuid_fields) json.Value(path);
-    json.End(']');
+  NeededOptions needed;
+  CollectOptions(schema, filter->message(), "", &needed);
+  if (needed.text_fields.empty() && needed.uuid_fields.empty()) return false;
+  model::Filter message = filter->message();
+  for (const auto& [path, analysis] : needed.text_fields) {
+    auto* const field = message.mutable_options()->add_text_fields();
+    field->set_path(path);
+    FillTextAnalysis(*analysis, field->mutable_analysis());
   }
-  if (members.empty()) return false;
-  // A filter with conditions is an object with at least one member.
-  filter->insert(filter->find('{') + 1, members + ",");
+  for (const std::string& path : needed.uuid_fields)
+    message.mutable_options()->add_uuid_fields(path);
+  *filter = FilterRef::Of(std::move(message));
   return true;
 }
 
@@ -87,21 +85,18 @@ bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path) {
   return FindIndex(schema, path.ToString(), PayloadType::kUuid) != nullptr;
 }
 
-std::string FilterOverIndexes(const PayloadSchema& schema) {
-  if (schema.empty()) return "";
-  std::string filter;
-  JsonWriter json(&filter);
-  json.Begin('{').Key("must").Begin('[');
-  for (const auto& [field, index] : schema) {
-    json.Begin('{').Key("key").Value(field);
+FilterRef FilterOverIndexes(const PayloadSchema& schema) {
+  model::Filter message;
+  for (const auto& [path, index] : schema) {
+    model::FieldCondition* const field = message.add_must()->mutable_field();
+    field->set_path(path);
     if (index.type == PayloadType::kText) {
-      json.Key("match").Begin('{').Key("text").Value("a").End('}');
+      field->add_predicates()->mutable_text()->set_text("a");
     } else {
-      json.Key("is_null").Value(true);
+      field->set_is_null(true);
     }
-    json.End('}');
   }
-  json.End(']').End('}');
+  FilterRef filter = FilterRef::Of(std::move(message));
   AddIndexOptions(schema, &filter);
   return filter;
 }

@@ -5,6 +5,8 @@
 #include <gtest/gtest.h>
 
 #include "model/payload/filter.h"
+#include "model/testing/json_filter.h"
+#include "vectron/model/filter.pb.h"
 
 namespace vectron {
 namespace {
@@ -15,11 +17,12 @@ PayloadIndex TextIndex(TextAnalysis text = {}) {
   return {.type = PayloadType::kText, .text = std::move(text)};
 }
 
-// Evaluates the filter as a shard does, from its JSON text alone.
-bool Passes(const PayloadSchema& schema, std::string filter, std::string_view payload) {
+// Evaluates the filter as a shard does, from its message alone.
+bool Passes(const PayloadSchema& schema, const std::string& json, std::string_view payload) {
+  FilterRef filter = JsonFilter(json);
   AddIndexOptions(schema, &filter);
-  const auto parsed = ParseFilter(filter);
-  EXPECT_TRUE(parsed.ok()) << parsed.status() << filter;
+  const auto parsed = CompileFilter(filter);
+  EXPECT_TRUE(parsed.ok()) << parsed.status() << json;
   if (!parsed.ok()) return false;
   const auto matches = Matches(*parsed, {.payload = payload});
   return matches.value_or(false);
@@ -73,9 +76,9 @@ TEST(FilterAnalysisTest, PhraseRequiresPhraseMatchingIndex) {
   EXPECT_FALSE(Title(phrases, R"("phrase":"very very very very")", "very very very important"));
   EXPECT_FALSE(Title(phrases, R"("phrase":"")", "a quick brown cat"));
 
-  std::string filter = R"({"must":[{"key":"title","match":{"phrase":"a b"}}]})";
+  FilterRef filter = JsonFilter(R"({"must":[{"key":"title","match":{"phrase":"a b"}}]})");
   AddIndexOptions({{"title", TextIndex()}}, &filter);
-  const auto refused = ParseFilter(filter);
+  const auto refused = CompileFilter(filter);
   EXPECT_THAT(std::string(refused.status().message()),
               HasSubstr("filter.must[0]: a phrase needs a text index with phrase_matching"));
 }
@@ -93,18 +96,19 @@ TEST(FilterAnalysisTest, NestedFieldsUseTheirOwnIndex) {
 TEST(FilterAnalysisTest, AddsOptionsOnlyWhenNeeded) {
   const PayloadSchema schema = {{"title", TextIndex()}, {"city", {.type = PayloadType::kKeyword}}};
   for (const std::string filter :
-       {"", "null", "{}", "{", R"({"must":[{"key":"city","match":{"text":"a"}}]})",
+       {"", "null", "{}", R"({"must":[{"key":"city","match":{"text":"a"}}]})",
         R"({"must":[{"key":"title","match":{"prefix":"a"}}]})",
         R"({"must":[{"key":"title","match":{"value":"a"}}]})"}) {
-    std::string changed = filter;
+    FilterRef changed = JsonFilter(filter);
     AddIndexOptions(schema, &changed);
-    EXPECT_EQ(changed, filter);
+    EXPECT_EQ(changed, JsonFilter(filter));
   }
   // A retried request already has the options.
-  std::string filter = R"({"must":[{"key":"title","match":{"text":"a"}}]})";
+  FilterRef filter = JsonFilter(R"({"must":[{"key":"title","match":{"text":"a"}}]})");
   AddIndexOptions(schema, &filter);
-  EXPECT_THAT(filter, HasSubstr(R"({"text_analysis":{"title":{"tokenizer":"word"}},"must")"));
-  std::string again = filter;
+  ASSERT_EQ(filter.message().options().text_fields_size(), 1);
+  EXPECT_EQ(filter.message().options().text_fields(0).path(), "title");
+  FilterRef again = filter;
   AddIndexOptions(schema, &again);
   EXPECT_EQ(again, filter);
 }
@@ -118,14 +122,18 @@ TEST(FilterAnalysisTest, RejectsInvalidTextAnalysis) {
       {R"({"must":[{"must":[],"text_analysis":{}}]})", "'text_analysis' is not supported"},
   };
   for (const auto& [filter, what] : wrong) {
-    const auto refused = ParseFilter(filter);
+    const auto refused = CompileLoggedJson(filter, FilterVersion::kV2);
     EXPECT_EQ(refused.status().code(), absl::StatusCode::kInvalidArgument) << filter;
     EXPECT_THAT(std::string(refused.status().message()), HasSubstr(what));
   }
+  std::string fields = R"({"text_analysis":{"a":{})";
+  for (int i = 0; i < 300; ++i) fields += fmt::format(R"(,"{}":{{}})", i);
+  EXPECT_THAT(std::string(CompileLoggedJson(fields + "}}", FilterVersion::kV2).status().message()),
+              HasSubstr("too many members"));
   std::string many;
   for (size_t i = 0; i <= kFilterTokensMax; ++i) many += fmt::format("{} ", i);
   EXPECT_FALSE(
-      ParseFilter(fmt::format(R"({{"must":{{"key":"a","match":{{"text_any":"{}"}}}}}})", many))
+      ParseFilterJson(fmt::format(R"({{"must":{{"key":"a","match":{{"text_any":"{}"}}}}}})", many))
           .ok());
 }
 

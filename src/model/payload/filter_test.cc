@@ -4,6 +4,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "model/testing/json_filter.h"
+
 namespace vectron {
 namespace {
 
@@ -17,7 +19,7 @@ constexpr std::string_view kPayload = R"({
 })";
 
 bool Passes(const std::string& filter, std::string_view payload = kPayload) {
-  const auto parsed = ParseFilter(filter);
+  const auto parsed = CompileFilter(JsonFilter(filter));
   EXPECT_TRUE(parsed.ok()) << parsed.status();
   if (!parsed.ok()) return false;
   const PointId id(7);
@@ -88,9 +90,12 @@ TEST(FilterTest, VersionOneSemanticsAreUnchanged) {
     const std::string filter = fmt::format(R"({{"text_analysis":{{{}}},"must":{{"key":"a",{}}}}})",
                                            each.analysis, each.predicate);
     const std::string payload = fmt::format(R"({{"a":{}}})", each.value);
-    EXPECT_EQ(*Matches(*ParseFilter(filter, FilterVersion::kV1), {.payload = payload}), each.v1)
+    EXPECT_EQ(*Matches(*CompileLoggedJson(filter, FilterVersion::kV1), {.payload = payload}),
+              each.v1)
         << filter;
-    EXPECT_EQ(Passes(filter, payload), each.current) << filter;
+    EXPECT_EQ(*Matches(*CompileLoggedJson(filter, FilterVersion::kCurrent), {.payload = payload}),
+              each.current)
+        << filter;
   }
 }
 
@@ -105,15 +110,15 @@ TEST(FilterTest, VersionTwoSemanticsAreUnchanged) {
     for (const char* const kind : {"text", "phrase"}) {
       const std::string filter =
           fmt::format(R"({{"must":{{"key":"a","match":{{"{}":"{}"}}}}}})", kind, query);
-      EXPECT_FALSE(*Matches(*ParseFilter(filter, FilterVersion::kV2), {.payload = payload}))
+      EXPECT_FALSE(*Matches(*CompileLoggedJson(filter, FilterVersion::kV2), {.payload = payload}))
           << filter;
       EXPECT_TRUE(Passes(filter, payload)) << filter;
     }
   }
   const char* const negative =
       R"({"must":{"key":"a","geo_radius":{"center":{"lat":0,"lon":0},"radius":-1}}})";
-  EXPECT_TRUE(ParseFilter(negative, FilterVersion::kV2).ok());
-  EXPECT_EQ(ReasonOf(ParseFilter(negative).status()), Reason::kInvalidArgument);
+  EXPECT_TRUE(CompileLoggedJson(negative, FilterVersion::kV2).ok());
+  EXPECT_EQ(ReasonOf(ParseFilterJson(negative).status()), Reason::kInvalidArgument);
 }
 
 TEST(FilterTest, UnindexedTextMatchesByTokens) {
@@ -193,7 +198,8 @@ TEST(FilterTest, RejectsPointConditionsInsideNested) {
         R"({"has_id_set":"s"})", R"({"must":{"has_id":[7]}})"}) {
     const std::string filter = fmt::format(
         R"({{"must":{{"nested":{{"key":"parts","filter":{{"must_not":{}}}}}}}}})", condition);
-    EXPECT_THAT(std::string(ParseFilter(filter).status().message()), HasSubstr("applies to points"))
+    EXPECT_THAT(std::string(ParseFilterJson(filter).status().message()),
+                HasSubstr("applies to points"))
         << condition;
   }
 }
@@ -226,7 +232,7 @@ TEST(FilterTest, SlicesAreDisjoint) {
   EXPECT_EQ(count, 1);
   const auto error = [](const std::string& slice) {
     return std::string(
-        ParseFilter(fmt::format(R"({{"must":{{"slice":{}}}}})", slice)).status().message());
+        ParseFilterJson(fmt::format(R"({{"must":{{"slice":{}}}}})", slice)).status().message());
   };
   EXPECT_THAT(error(R"({"total":4,"index":4})"), HasSubstr("must be less than the 'total' of 4"));
   EXPECT_THAT(error(R"({"total":0,"index":0})"), HasSubstr("the 'total' is 0"));
@@ -235,7 +241,7 @@ TEST(FilterTest, SlicesAreDisjoint) {
 
 TEST(FilterTest, ErrorsIncludeLocation) {
   const auto message = [](const std::string& filter) {
-    return std::string(ParseFilter(filter).status().message());
+    return std::string(ParseFilterJson(filter).status().message());
   };
   EXPECT_THAT(message(R"({"must":[{"key":"a"}]})"),
               HasSubstr("filter.must[0]: At least one field condition"));
@@ -247,7 +253,7 @@ TEST(FilterTest, ErrorsIncludeLocation) {
               HasSubstr("must.has_id[1]: expected an id"));
   std::string many = R"({"must":{"has_id":[0)";
   for (int i = 0; i < 1'000'000; ++i) many += ",1";
-  EXPECT_EQ(ReasonOf(ParseFilter(many + "]}}").status()), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(ParseFilterJson(many + "]}}").status()), Reason::kLimitExceeded);
   EXPECT_THAT(message(R"({"musst":[]})"), HasSubstr("'musst' is not supported"));
   // These must be rejected instead of matching every point.
   EXPECT_THAT(message(R"({"must_not":[{"has_id":null}]})"), HasSubstr("'has_id' is null"));
@@ -255,7 +261,7 @@ TEST(FilterTest, ErrorsIncludeLocation) {
               HasSubstr("'key' is null"));
   EXPECT_THAT(message(R"({"min_should":{"conditions":[{"has_id":[1]}]}})"),
               HasSubstr("'min_count' is missing"));
-  EXPECT_FALSE(ParseFilter(R"({"min_should":{"conditions":[],"min_count":1}})")->empty());
+  EXPECT_FALSE(ParseFilterJson(R"({"min_should":{"conditions":[],"min_count":1}})")->empty());
   EXPECT_THAT(message(R"({"must":[{"nested":{"key":"a"}}]})"),
               HasSubstr("nested: 'filter' is missing"));
   // Duplicate keys are ambiguous.
@@ -266,12 +272,16 @@ TEST(FilterTest, ErrorsIncludeLocation) {
     EXPECT_THAT(message(fmt::format(R"({{"must":{{"key":"a","match":{{"value":1}},{}}}}})", more)),
                 HasSubstr("must be separate conditions"));
   }
+  EXPECT_THAT(message(R"({"should":{"must":[{},{"key":"a","range":{"lt":"soon"}}]}})"),
+              HasSubstr("filter.should.must[1].range.lt: expected a number, or a date"));
+  // Index options could change the meaning of conditions that the gateway adds.
+  EXPECT_THAT(message(R"({"uuid_fields":["a"]})"), HasSubstr("'uuid_fields' is not supported"));
   EXPECT_THAT(message("[]"), HasSubstr("expected an object"));
   EXPECT_THAT(message("{"), HasSubstr("filter"));
   EXPECT_THAT(message(R"({"must":{"key":"a..b","is_null":true}})"), HasSubstr("filter.must.key"));
   std::string deep = R"({"has_id":[1]})";
   for (int i = 0; i < 40; ++i) deep = fmt::format(R"({{"must":[{}]}})", deep);
-  EXPECT_EQ(ReasonOf(ParseFilter(deep).status()), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(ParseFilterJson(deep).status()), Reason::kLimitExceeded);
 }
 
 }  // namespace

@@ -22,6 +22,19 @@ Enum ToEnum(Number number) {
 }  // namespace payload_index_internal
 
 template <typename Message>
+void FillTextAnalysis(const TextAnalysis& text, Message* message) {
+  message->set_tokenizer(static_cast<std::decay_t<decltype(message->tokenizer())>>(text.tokenizer));
+  if (text.min_token_len) message->set_min_token_len(*text.min_token_len);
+  if (text.max_token_len) message->set_max_token_len(*text.max_token_len);
+  if (text.lowercase) message->set_lowercase(*text.lowercase);
+  if (text.ascii_folding) message->set_ascii_folding(*text.ascii_folding);
+  if (text.phrase_matching) message->set_phrase_matching(*text.phrase_matching);
+  for (const auto& language : text.stopword_languages) message->add_stopword_languages(language);
+  for (const auto& word : text.stopwords) message->add_stopwords(word);
+  if (text.stemmer) message->set_stemmer(*text.stemmer);
+}
+
+template <typename Message>
 void FillPayloadIndex(const PayloadIndex& index, Message* out) {
   out->set_type(static_cast<std::decay_t<decltype(out->type())>>(index.type));
   if (index.prefix) out->set_prefix(*index.prefix);
@@ -34,18 +47,7 @@ void FillPayloadIndex(const PayloadIndex& index, Message* out) {
   if (index.memory) {
     out->set_memory(static_cast<std::decay_t<decltype(out->memory())>>(*index.memory));
   }
-  if (index.type != PayloadType::kText) return;
-  const TextAnalysis& text = index.text;
-  auto* message = out->mutable_text();
-  message->set_tokenizer(static_cast<std::decay_t<decltype(message->tokenizer())>>(text.tokenizer));
-  if (text.min_token_len) message->set_min_token_len(*text.min_token_len);
-  if (text.max_token_len) message->set_max_token_len(*text.max_token_len);
-  if (text.lowercase) message->set_lowercase(*text.lowercase);
-  if (text.ascii_folding) message->set_ascii_folding(*text.ascii_folding);
-  if (text.phrase_matching) message->set_phrase_matching(*text.phrase_matching);
-  for (const auto& language : text.stopword_languages) message->add_stopword_languages(language);
-  for (const auto& word : text.stopwords) message->add_stopwords(word);
-  if (text.stemmer) message->set_stemmer(*text.stemmer);
+  if (index.type == PayloadType::kText) FillTextAnalysis(index.text, out->mutable_text());
 }
 
 template <typename Message>

@@ -8,6 +8,7 @@
 
 #include "model/payload/order.h"
 #include "model/payload/predicate.h"
+#include "model/testing/json_filter.h"
 #include "shard/testing/shard_fixture.h"
 
 // Compares facet counts and ordering with results computed directly from the payloads.
@@ -57,7 +58,7 @@ class FieldValuesTest : public ShardFixture {
   // Calls visit(id, value) for each value at "x" in the points that match the filter.
   template <typename Visit>
   void ForEachValue(const std::string& filter, Visit&& visit) const {
-    const Filter parsed = *ParseFilter(filter);
+    const Filter parsed = *CompileFilter(JsonFilter(filter));
     PayloadParser parser;
     for (const auto& [id, stored] : model_.points()) {
       if (!*Matches(parsed, {&id, stored.point.payload, {}})) continue;
@@ -128,13 +129,13 @@ TEST_F(FieldValuesTest, FacetCountsMatchPayloadsUnderWrites) {
          {R"()", R"({"must":[{"key":"y","match":{"value":1}}]})", R"({"must":[{"has_id":[7]}]})"}) {
       auto expected = CountByPayloads(filter);
       const auto all = shard_->Aggregate(
-          {.spec = FieldAggregation{*PayloadPath::Parse("x"), 0}, .filter = filter});
+          {.spec = FieldAggregation{*PayloadPath::Parse("x"), 0}, .filter = JsonFilter(filter)});
       ASSERT_TRUE(all.ok()) << all.status();
       ASSERT_EQ(all->counts, expected) << filter;
-      ASSERT_EQ(all->point_count, *shard_->Count(filter));
+      ASSERT_EQ(all->point_count, *shard_->Count(JsonFilter(filter)));
       expected.resize(std::min<size_t>(expected.size(), 3));
       const auto some = shard_->Aggregate(
-          {.spec = FieldAggregation{*PayloadPath::Parse("x"), 3}, .filter = filter});
+          {.spec = FieldAggregation{*PayloadPath::Parse("x"), 3}, .filter = JsonFilter(filter)});
       ASSERT_EQ(some->counts, expected) << filter;
     }
   }
@@ -163,7 +164,8 @@ TEST_F(FieldValuesTest, OrderedScrollMatchesPayloadsUnderWrites) {
     Placed expected = OrderByPayloads(filter, order);
     const uint32_t limit = 1 + static_cast<uint32_t>(random_.Below(100));
     expected.resize(std::min<size_t>(expected.size(), limit));
-    const auto page = shard_->Scroll({.limit = limit, .filter = filter, .order_by = order}, kAll);
+    const auto page =
+        shard_->Scroll({.limit = limit, .filter = JsonFilter(filter), .order_by = order}, kAll);
     ASSERT_TRUE(page.ok()) << page.status();
     EXPECT_FALSE(page->next.has_value());
     Placed found;
@@ -198,7 +200,7 @@ TEST_F(FieldValuesTest, SamplesAreRandomAndRepeatable) {
   std::map<PointId, int> seen;
   for (uint64_t seed = 0; seed < 200; ++seed) {
     const ScrollQuery query{.limit = 10,
-                            .filter = R"({"must":[{"key":"x","match":{"value":1}}]})",
+                            .filter = JsonFilter(R"({"must":[{"key":"x","match":{"value":1}}]})"),
                             .sample_seed = seed};
     const auto page = shard_->Scroll(query, {});
     ASSERT_TRUE(page.ok()) << page.status();

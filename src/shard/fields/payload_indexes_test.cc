@@ -10,6 +10,7 @@
 
 #include "base/budget.h"
 #include "model/payload/filter_analysis.h"
+#include "model/testing/json_filter.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
@@ -132,8 +133,8 @@ class FilteredShardTest : public ShardFixture {
     return "{" + out + "}";
   }
 
-  std::set<PointId> ByPayloads(const std::string& filter) const {
-    const Filter parsed = *ParseFilter(filter);
+  std::set<PointId> ByPayloads(const FilterRef& filter) const {
+    const Filter parsed = *CompileFilter(filter);
     std::set<PointId> ids;
     for (const auto& [id, stored] : model_.points()) {
       FilterSubject subject{&id, stored.point.payload, {}};
@@ -144,7 +145,7 @@ class FilteredShardTest : public ShardFixture {
     }
     return ids;
   }
-  std::set<PointId> ByScrolling(const std::string& filter) const {
+  std::set<PointId> ByScrolling(const FilterRef& filter) const {
     std::set<PointId> ids;
     ScrollQuery query{.limit = 7, .filter = filter};
     for (;;) {
@@ -156,7 +157,7 @@ class FilteredShardTest : public ShardFixture {
       query.from = page->next;
     }
   }
-  std::set<PointId> BySearching(const std::string& filter) const {
+  std::set<PointId> BySearching(const FilterRef& filter) const {
     SearchQuery query{.k = 1'000, .filter = filter};
     query.params.set_exact(true);
     query.vector.assign(options_.description.vectors[0].dimension, 0.25f);
@@ -186,7 +187,8 @@ TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
       Kill();
       Start();
     }
-    std::string filter = SomeFilter(2);
+    const std::string json = SomeFilter(2);
+    FilterRef filter = JsonFilter(json);
     // Give two fields a text index. The analyzer options of the second vary between rounds.
     PayloadIndex text{.type = PayloadType::kText, .text = {.phrase_matching = true}};
     PayloadSchema schema = {{"x", text}};
@@ -194,15 +196,15 @@ TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
     schema["y"] = text;
     AddIndexOptions(schema, &filter);
     const std::set<PointId> expected = ByPayloads(filter);
-    ASSERT_EQ(ByScrolling(filter), expected) << filter;
-    ASSERT_EQ(*shard_->Count(filter), expected.size()) << filter;
+    ASSERT_EQ(ByScrolling(filter), expected) << json;
+    ASSERT_EQ(*shard_->Count(filter), expected.size()) << json;
     std::set<PointId> with_vector = expected;
     std::erase_if(with_vector, [this](const PointId& id) {
       const std::vector<NamedVector>& vectors = model_.points().at(id).point.vectors;
       return std::none_of(vectors.begin(), vectors.end(),
                           [](const NamedVector& vector) { return vector.name.empty(); });
     });
-    ASSERT_EQ(BySearching(filter), with_vector) << filter;
+    ASSERT_EQ(BySearching(filter), with_vector) << json;
   }
 }
 
@@ -218,7 +220,8 @@ TEST_F(FilteredShardTest, TenantFilterIsolatesPointsUnderConcurrentWrites) {
   std::atomic<bool> stop{false};
   std::atomic<int> searches{0};
   Thread reader("reader", ThreadPriority::kNormal, [&] {
-    SearchQuery query{.k = 20, .filter = R"({"must":[{"key":"tenant","match":{"value":1}}]})"};
+    SearchQuery query{.k = 20,
+                      .filter = JsonFilter(R"({"must":[{"key":"tenant","match":{"value":1}}]})")};
     query.vector.assign(options_.description.vectors[0].dimension, 0.25f);
     while (!stop) {
       const auto hits = shard_->Search(query, {.payload = true});
@@ -256,8 +259,8 @@ TEST_F(FilteredShardTest, ColumnsAreBuiltDuringConcurrentWrites) {
   Thread reader("reader", ThreadPriority::kNormal, [&] {
     for (int field = 0; field < 20; ++field) {
       // Every version of every point has one of the three values.
-      const auto all =
-          shard_->Count(fmt::format(R"({{"must":{{"key":"f{}","range":{{"gte":0}}}}}})", field));
+      const auto all = shard_->Count(
+          JsonFilter(fmt::format(R"({{"must":{{"key":"f{}","range":{{"gte":0}}}}}})", field)));
       ASSERT_TRUE(all.ok()) << all.status();
       ASSERT_EQ(*all, kPoints) << field;
     }
@@ -266,8 +269,8 @@ TEST_F(FilteredShardTest, ColumnsAreBuiltDuringConcurrentWrites) {
   while (!stop) ASSERT_TRUE(Upsert({make_point(random_.Below(kPoints))}).ok());
   reader.Join();
   for (int field = 0; field < 20; ++field) {
-    const std::string filter =
-        fmt::format(R"({{"must":{{"key":"f{}","match":{{"value":1}}}}}})", field);
+    const FilterRef filter =
+        JsonFilter(fmt::format(R"({{"must":{{"key":"f{}","match":{{"value":1}}}}}})", field));
     ASSERT_EQ(*shard_->Count(filter), ByPayloads(filter).size()) << field;
   }
 }
@@ -277,13 +280,13 @@ TEST_F(FilteredShardTest, DeclaredIndexIgnoresColumnLimitAndIsFreedOnDrop) {
   const auto over = [](const std::string& field) {
     return FilterOverIndexes({{field, PayloadIndex{.type = PayloadType::kKeyword}}});
   };
-  const auto prepare = [&](const std::string& filter) {
+  const auto prepare = [&](const FilterRef& filter) {
     while (!shard_->HasPayloadIndexes(filter)) shard_->SyncPayloadIndexes(filter);
   };
   EXPECT_EQ(shard_->CountUnindexedPayloads(over("x")), 10u);
   prepare(over("x"));
   EXPECT_EQ(shard_->CountUnindexedPayloads(over("x")), 0u);
-  prepare("");
+  prepare({});
   EXPECT_EQ(shard_->CountUnindexedPayloads(over("x")), 10u);
   for (int i = 0; i < 70; ++i) ASSERT_TRUE(shard_->Count(over(fmt::format("f{}", i))).ok());
   prepare(over("x"));
@@ -297,8 +300,8 @@ TEST_F(FilteredShardTest, ACancelledReadLeavesNoPartialColumn) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 500; ++id) points.push_back({PointId(id), {}, R"({"t":"red pear"})"});
   ASSERT_TRUE(Upsert(points).ok());
-  ASSERT_EQ(*shard_->Count("{}"), 500u);
-  const std::string filter = R"({"must":[{"key":"t","match":{"text":"pear"}}]})";
+  ASSERT_EQ(*shard_->Count(MatchAll()), 500u);
+  const FilterRef filter = JsonFilter(R"({"must":[{"key":"t","match":{"text":"pear"}}]})");
   Budget budget({.work_max = 200'000});
   EXPECT_FALSE(RunWithBudget(&budget, [&] { return shard_->Count(filter); }).ok());
   EXPECT_LT(budget.work_used(), 400'000u);
@@ -306,12 +309,12 @@ TEST_F(FilteredShardTest, ACancelledReadLeavesNoPartialColumn) {
 }
 
 TEST_F(FilteredShardTest, InvalidOrExpiredFilteredReadIsRejected) {
-  EXPECT_EQ(ReasonOf(shard_->Count("{").status()), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(shard_->Count(WithField("a..b")).status()), Reason::kInvalidArgument);
+  const FilterRef filter = JsonFilter(R"({"must":[{"key":"a","is_null":true}]})");
   Budget passed({.clock = &SystemClock(), .deadline = SystemClock().Now()});
   const BudgetScope scope(&passed);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random_)}).ok());
-  EXPECT_EQ(ReasonOf(shard_->Count(R"({"must":[{"key":"a","is_null":true}]})").status()),
-            Reason::kDeadlineExceeded);
+  EXPECT_EQ(ReasonOf(shard_->Count(filter).status()), Reason::kDeadlineExceeded);
 }
 
 }  // namespace

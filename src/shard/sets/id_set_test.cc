@@ -4,6 +4,7 @@
 
 #include <numeric>
 
+#include "model/testing/json_filter.h"
 #include "shard/command.h"
 #include "shard/testing/shard_fixture.h"
 
@@ -12,8 +13,8 @@ namespace {
 
 using Kind = ChangeIdSet::Kind;
 
-std::string InSet(std::string_view how, std::string_view name) {
-  return fmt::format(R"({{"{}":[{{"has_id_set":"{}"}}]}})", how, name);
+FilterRef InSet(std::string_view how, std::string_view name) {
+  return JsonFilter(fmt::format(R"({{"{}":[{{"has_id_set":"{}"}}]}})", how, name));
 }
 
 std::vector<PointId> Numbers(uint64_t first, uint64_t last) {
@@ -83,7 +84,7 @@ TEST_F(IdSetTest, FilterReflectsSetAndPointChanges) {
 TEST_F(IdSetTest, MissingSetIsAnError) {
   PutPoints(1, 5);
   for (const char* how : {"must", "must_not", "should"}) {
-    const std::string filter = InSet(how, "nobody");
+    const FilterRef filter = InSet(how, "nobody");
     const SearchQuery query{.vector = std::vector<float>(8, 1), .filter = filter};
     EXPECT_TRUE(IsIdSetNotFound(shard_->Search(query, {}).status())) << how;
     EXPECT_TRUE(IsIdSetNotFound(shard_->Count(filter).status())) << how;
@@ -100,7 +101,7 @@ TEST_F(IdSetTest, MissingSetIsAnError) {
   EXPECT_TRUE(IsIdSetNotFound(Change("a", Kind::kTake, {}, "nobody").status()));
   EXPECT_EQ(*Change("nobody", Kind::kDelete), 0u);
   EXPECT_TRUE(IsIdSetNotFound(shard_->Scroll({.id_set = "nobody"}, {}).status()));
-  EXPECT_TRUE(IsIdSetNotFound(shard_->Aggregate({IdSetAggregation{"nobody"}, ""}).status()));
+  EXPECT_TRUE(IsIdSetNotFound(shard_->Aggregate({IdSetAggregation{"nobody"}}).status()));
 }
 
 TEST_F(IdSetTest, TakeReplacesSetAtomicallyAndIsIdempotent) {

@@ -11,6 +11,7 @@
 #include "base/mutex.h"
 #include "model/payload/edit.h"
 #include "model/payload/filter.h"
+#include "model/testing/json_filter.h"
 #include "shard/command.h"
 
 namespace vectron::shard {
@@ -47,14 +48,14 @@ struct ModelWriter {
   }
 
   // Returns true if the stored point matches the condition.
-  bool Passes(const PointId& id, const std::string& condition) const {
+  bool Passes(const PointId& id, const FilterRef& condition) const {
     const Point& point = points->at(id).point;
     FilterSubject subject{&id, point.payload, {}};
     for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
     const ModelIdSets named(*id_sets);
     subject.id_sets = &named;
     // A write whose condition cannot be evaluated changes nothing.
-    return Matches(*ParseFilter(condition), subject).value_or(false);
+    return Matches(*CompileFilter(condition), subject).value_or(false);
   }
 
   StatusOr<uint64_t> operator()(const UpsertPoints& op) const {
@@ -185,8 +186,9 @@ std::vector<PointId> SomeIds(Random* random) {
   return ids;
 }
 
-std::string SomeCondition(Random* random) {
-  return random->Below(2) == 0 ? "" : R"({"must":{"key":"n","range":{"lt":500}}})";
+FilterRef SomeCondition(Random* random) {
+  return random->Below(2) == 0 ? FilterRef()
+                               : JsonFilter(R"({"must":{"key":"n","range":{"lt":500}}})");
 }
 
 }  // namespace
@@ -363,7 +365,7 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
 }
 
 void ShardFixture::ExpectIdSetsEqualToModel(const Shard& shard) const {
-  const auto aggregation = shard.Aggregate({IdSetAggregation{}, ""});
+  const auto aggregation = shard.Aggregate({IdSetAggregation{}});
   ASSERT_TRUE(aggregation.ok()) << aggregation.status();
   ASSERT_EQ(aggregation->counts.size(), model_.id_sets().size());
   auto counted = aggregation->counts.begin();
@@ -409,7 +411,7 @@ void ShardFixture::ExpectSparseEqualToModel(const Shard& shard) const {
     ASSERT_TRUE(scores.contains(id)) << id.ToString();
     EXPECT_NEAR(scores[id], product, 1e-5) << id.ToString();
   }
-  const auto aggregation = shard.Aggregate({SparseIndexAggregation{"words", {}}, ""});
+  const auto aggregation = shard.Aggregate({SparseIndexAggregation{"words", {}}});
   ASSERT_TRUE(aggregation.ok()) << aggregation.status();
   EXPECT_EQ(aggregation->point_count, with_vector);
 }

@@ -10,7 +10,7 @@
 #include "gateway/decode_budget.h"
 #include "model/collection.h"
 #include "model/payload/edit.h"
-#include "model/payload/filter.h"
+#include "model/payload/filter_json.h"
 #include "model/payload/uuid.h"
 #include "model/select.h"
 
@@ -212,18 +212,18 @@ Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors)
   return select;
 }
 
-Status ReadFilter(JsonReader* json, std::string* filter) {
+Status ReadFilter(JsonReader* json, FilterRef* filter) {
   std::string_view raw;
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedFilter(raw));
-  const StatusOr<Filter> parsed = ParseFilter(raw);
+  StatusOr<FilterRef> parsed = gateway::DecodeFilterJson(raw, FilterSyntax::kFilter);
   if (!parsed.ok()) {
-    // An error with details is a validation error (422) rather than a syntax error.
-    return DetailsOf(parsed.status()).empty()
+    // An invalid filter with details is a validation error (422) rather than a syntax error.
+    return ReasonOf(parsed.status()) != Reason::kInvalidArgument ||
+                   DetailsOf(parsed.status()).empty()
                ? parsed.status()
                : json->Invalid(std::string(parsed.status().message()));
   }
-  filter->assign(parsed->empty() ? "" : raw);
+  *filter = *std::move(parsed);
   return OkStatus();
 }
 

@@ -10,6 +10,7 @@
 #include "base/error.h"
 #include "gateway/decode_budget.h"
 #include "model/data_ops.h"
+#include "model/payload/filter_ref.h"
 #include "model/payload/json_writer.h"
 #include "model/payload/path.h"
 #include "model/point.h"
@@ -60,8 +61,8 @@ Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors)
 Status ReadPayloadPath(JsonReader* json, PayloadPath* path);
 Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths);
 
-// Validates a filter and stores its JSON text. Stores "" for null or an object without conditions.
-Status ReadFilter(JsonReader* json, std::string* filter);
+// Reads and validates a filter. It is empty for null or an object without conditions.
+Status ReadFilter(JsonReader* json, FilterRef* filter);
 // Reads a member that is unsupported unless it is null. The error is `message` followed by " not
 // supported".
 Status RejectUnlessNull(JsonReader* json, std::string_view message);

@@ -84,9 +84,9 @@ class FormulaParser {
       if (is_known) return status.ok() ? status : Annotate(status, key);
     }
     term->op = Op::kCondition;
-    term->condition = R"({"must":)" + simdjson::minify(value) + "}";
-    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedFilter(term->condition));
-    return ParseFilter(term->condition).status();
+    VECTRON_ASSIGN_OR_RETURN(term->condition, gateway::DecodeFilterJson(simdjson::minify(value),
+                                                                        FilterSyntax::kCondition));
+    return OkStatus();
   }
 
  private:

@@ -62,8 +62,8 @@ StatusOr<AggregationQuery> ParseFacet(std::string_view body) {
   return query;
 }
 
-StatusOr<std::string> ParseCount(std::string_view body) {
-  std::string filter;
+StatusOr<FilterRef> ParseCount(std::string_view body) {
+  FilterRef filter;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "exact") {
       bool exact = true;

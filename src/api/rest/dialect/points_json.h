@@ -29,7 +29,7 @@ StatusOr<ScrollBody> ParseScroll(std::string_view body);
 // Parses {"key","limit","filter"}. Counts are always exact.
 StatusOr<AggregationQuery> ParseFacet(std::string_view body);
 
-// Returns the filter, or "" if there is none. "exact" is ignored because counts are always exact.
-StatusOr<std::string> ParseCount(std::string_view body);
+// Returns the filter. "exact" is ignored because counts are always exact.
+StatusOr<FilterRef> ParseCount(std::string_view body);
 
 }  // namespace vectron::api::rest

@@ -26,7 +26,7 @@ Status ReadQuantizationParams(JsonReader* json) {
 }
 
 // "global", or {"corpus":FILTER}.
-Status ReadIdf(JsonReader* json, std::string* corpus) {
+Status ReadIdf(JsonReader* json, FilterRef* corpus) {
   if (json->TryNull()) return OkStatus();
   if (json->Peek() == Kind::kString) {
     std::string name;

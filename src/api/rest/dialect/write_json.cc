@@ -166,8 +166,8 @@ class PointSelection {
       if (key == "filter") {
         has_filter_ = !json_->TryNull();
         if (has_filter_) VECTRON_RETURN_IF_ERROR(ReadFilter(json_, &filter));
-        // An empty filter matches all points. Use "{}", because "" means that there is no filter.
-        if (has_filter_ && filter.empty()) filter = "{}";
+        // An empty filter would mean that the request has none.
+        if (has_filter_ && filter.empty()) filter = MatchAll();
         return OkStatus();
       }
       return key == "shard_key" ? ReadShardKey(json_) : visit(key);
@@ -178,7 +178,7 @@ class PointSelection {
   }
 
   std::vector<PointId> ids;
-  std::string filter;
+  FilterRef filter;
 
  private:
   JsonReader* const json_;

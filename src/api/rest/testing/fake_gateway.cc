@@ -190,9 +190,9 @@ StatusOr<uint64_t> FakeGateway::Apply(Collection* collection, const WriteOp& op)
     return OkStatus();
   };
   const auto keep = [](const std::string& payload) -> StatusOr<std::string> { return payload; };
-  const auto passes = [&](const PointId& id, const std::string& condition) {
+  const auto passes = [&](const PointId& id, const FilterRef& condition) {
     const auto it = points.find(id);
-    return it == points.end() || Passes(*ParseFilter(condition), it->second);
+    return it == points.end() || Passes(*CompileFilter(condition), it->second);
   };
   if (const auto* upsert = std::get_if<UpsertPoints>(&op)) {
     uint64_t count = 0;
@@ -317,7 +317,7 @@ StatusOr<std::vector<ScoredRecord>> FakeGateway::SearchOne(const Collection& col
   VECTRON_RETURN_IF_ERROR(ValidateSearch(collection.info.config, query));
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config,
                            FindVectorConfig(collection.info.config, query.vector_name));
-  VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, ParseFilter(query.filter));
+  VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, CompileFilter(query.filter));
   std::vector<ScoredRecord> hits;
   for (const auto& [id, point] : collection.points) {
     if (!Passes(parsed_filter, point)) continue;
@@ -378,7 +378,7 @@ void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select selec
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
     VECTRON_RETURN_IF_ERROR(ValidateScroll(query));
-    VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, ParseFilter(query.filter));
+    VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, CompileFilter(query.filter));
     gateway::RecordsReport report;
     if (!query.id_set.empty()) {
       const auto set = found->id_sets.find(query.id_set);
@@ -402,12 +402,12 @@ void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select selec
   });
 }
 
-void FakeGateway::Count(std::string collection, std::string filter, gateway::RequestOptions options,
+void FakeGateway::Count(std::string collection, FilterRef filter, gateway::RequestOptions options,
                         Callback<gateway::CountReport> done) {
   Respond<gateway::CountReport>(std::move(done), [&]() -> StatusOr<gateway::CountReport> {
     last_options_ = options;
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
-    VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, ParseFilter(filter));
+    VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, CompileFilter(filter));
     const auto count = std::count_if(found->points.begin(), found->points.end(),
                                      [&, sets = NamedSets(*found)](const auto& entry) {
                                        return Passes(parsed_filter, entry.second, &sets);

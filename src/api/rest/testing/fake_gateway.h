@@ -37,7 +37,7 @@ class FakeGateway final : public gateway::Gateway {
            gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
   void Scroll(std::string collection, ScrollQuery query, Select select,
               gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
-  void Count(std::string collection, std::string filter, gateway::RequestOptions options,
+  void Count(std::string collection, FilterRef filter, gateway::RequestOptions options,
              Callback<gateway::CountReport> done) override;
   // Supports only id sets.
   void Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions options,

@@ -1,0 +1,69 @@
+#include "model/payload/filter_ref.h"
+
+#include <gmock/gmock.h>
+#include <google/protobuf/text_format.h>
+#include <gtest/gtest.h>
+
+#include "model/payload/filter.h"
+#include "model/testing/json_filter.h"
+#include "vectron/model/filter.pb.h"
+
+namespace vectron {
+namespace {
+
+TEST(FilterRefTest, CombinesFilters) {
+  const FilterRef with = WithIds({PointId(1), PointId("a\"b")});
+  EXPECT_TRUE(AllOf(FilterRef(), FilterRef()).empty());
+  EXPECT_EQ(AllOf(FilterRef(), with), with);
+  EXPECT_EQ(AllOf(with, JsonFilter(R"({"must":{"has_id":[1,"a\"b"]}})")), with);
+  EXPECT_TRUE(AnyOf({with, FilterRef()}).empty());
+  EXPECT_EQ(AllOf(with, WithoutIds({PointId(2)})),
+            JsonFilter(R"({"must":[{"must":{"has_id":[1,"a\"b"]}},{"must_not":{"has_id":[2]}}]})"));
+  EXPECT_EQ(AnyOf({WithVector("v"), WithField("a")}),
+            JsonFilter(R"({"should":[{"must":{"has_vector":"v"}},)"
+                       R"({"must_not":{"is_empty":{"key":"a"}}}]})"));
+  EXPECT_EQ(WithValueNotIn("a", {std::string("x"), int64_t{-1}, UINT64_MAX}),
+            JsonFilter(R"({"must":{"key":"a","match":{"except":["x",-1,18446744073709551615]}}})"));
+}
+
+TEST(FilterRefTest, MatchAllIsNotEmpty) {
+  EXPECT_TRUE(FilterRef::Of(model::Filter()).empty());
+  EXPECT_FALSE(MatchAll().empty());
+  EXPECT_TRUE(*Matches(*CompileFilter(MatchAll()), {}));
+}
+
+TEST(FilterRefTest, CompilingRejectsMalformedMessagesFromPeers) {
+  const std::pair<const char*, const char*> cases[] = {
+      {"must {}", "a condition of the filter is empty"},
+      {"must { field { is_null: true } }", "filter.must[0].key"},
+      {"must { field { path: 'a' predicates {} } }", "has no predicate"},
+      {"must { field { path: 'a' predicates { text { kind: 9 } } } }", "unknown text match kind"},
+      {"must { field { path: 'a' predicates { range { gt {} } } } }", "gt: expected a number"},
+      {"must { field { path: 'a' predicates { geo_polygon { exterior {} } } } }", "at least 4"},
+      {"must { field { path: 'a' values_count { lt { number: 1.5 } } } }", "non-negative integer"},
+      {"must { has_id { texts: '' } }", "filter.must[0].has_id"},
+      {"must { slice {} }", "the 'total' is 0"},
+      {"must { nested_path: 'a' has_vector: '' }", "'filter' is missing"},
+      {"must { filter { options {} } }", "only the outermost filter"},
+      {"options { text_fields { path: 'a' analysis { tokenizer: 99 } } }", "text_analysis.a"},
+  };
+  for (const auto& [text, error] : cases) {
+    model::Filter message;
+    ASSERT_TRUE(google::protobuf::TextFormat::ParseFromString(text, &message)) << text;
+    EXPECT_THAT(std::string(CompileFilter(FilterRef::Of(message)).status().message()),
+                ::testing::HasSubstr(error));
+  }
+}
+
+TEST(FilterRefTest, LimitsApplyToCombinedFilters) {
+  FilterRef deep = MatchAll();
+  for (size_t i = 1; i < kFilterDepthMax; ++i) deep = AllOf(deep, WithVector("v"));
+  EXPECT_TRUE(CompileFilter(deep).ok());
+  EXPECT_EQ(ReasonOf(CompileFilter(AllOf(deep, WithVector("v"))).status()), Reason::kLimitExceeded);
+  model::Filter wide;
+  for (size_t i = 0; i <= kFilterConditionsMax; ++i) wide.add_should()->set_has_vector("v");
+  EXPECT_EQ(ReasonOf(CompileFilter(FilterRef::Of(wide)).status()), Reason::kLimitExceeded);
+}
+
+}  // namespace
+}  // namespace vectron
