@@ -83,8 +83,8 @@ uint64_t SlotFilter::EstimateCount(uint64_t slot_count, uint64_t live_count) {
       std::vector<Slot> passed;
       constexpr uint64_t kTries = kEstimateSample * kTriesFactor;
       const size_t checked = slots_ != nullptr
-                                 ? SampleBitmap(slot_count, kEstimateSample, kTries, {}, &passed)
-                                 : SampleLive(slot_count, kEstimateSample, kTries, {}, &passed);
+                                 ? SampleBitmap(slot_count, kEstimateSample, kTries, &passed)
+                                 : SampleLive(slot_count, kEstimateSample, kTries, &passed);
       count_ = checked > 0 ? all * passed.size() / checked : 0;
     }
   }
