@@ -104,6 +104,9 @@ class ValueFiller {
     }
     if (random_.Below(2) == 0) Fill(&point->vectors.emplace(point->vectors.begin())->values);
   }
+  void Fill(FilterRef* filter) {
+    if (random_.Below(2) == 0) *filter = WithIds({PointId(AnyNumber())});
+  }
   void Fill(model::SearchParams* params) {
     params->set_ef(static_cast<uint32_t>(AnyNumber()));
     if (random_.Below(2) == 0) params->set_score_threshold(0);
