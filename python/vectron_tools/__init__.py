@@ -1,4 +1,4 @@
-"""Development tools for Vectron: process launchers, data sets, the demo and benchmarks."""
+"""Tools for Vectron: data import and export, process launchers, the demo and benchmarks."""
 
 import pathlib
 

@@ -98,11 +98,17 @@ def test_examples(page, server, tmp_path):
     (tmp_path / "proto").symlink_to(ROOT / "proto")
     (tmp_path / "variables").touch()
     (tmp_path / ".curlrc").write_text("fail-with-body\nsilent\nshow-error\n")
+    (tmp_path / "bin").mkdir()
+    # `pip install` would create this command.
+    command = tmp_path / "bin" / "vectron-data"
+    command.write_text(f'#!/bin/sh\nexec "{ROOT}/scripts/run-tool" data "$@"\n')
+    command.chmod(0o755)
+    search_path = [str(command.parent), os.path.dirname(sys.executable), os.environ["PATH"]]
     env = os.environ | {
         "VECTRON_URL": server.http_url,
         "VECTRON_GRPC": server.grpc_address,
         "CURL_HOME": str(tmp_path),
-        "PATH": os.path.dirname(sys.executable) + os.pathsep + os.environ["PATH"],
+        "PATH": os.pathsep.join(search_path),
         "no_proxy": server.host,
     }
     examples = read_examples(page)

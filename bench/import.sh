@@ -1,0 +1,7 @@
+#!/usr/bin/env bash
+# Compares a Parquet import by vectron-data with `vectron bench ingest`. Prints a table and writes
+# build/bench/import.json. PYTHON must have the packages of `pip install "./python[data]"`.
+#
+#   [PYTHON=build/venv/bin/python] bench/import.sh VECTORS [--rows N] [--rounds N] [--binary build/release/vectron]
+set -euo pipefail
+exec "$(dirname "$0")/../scripts/run-tool" bench.data_import "$@"

@@ -1,0 +1,241 @@
+"""Clients for REST and for Vectron's gRPC API. Both retry transient errors."""
+
+import dataclasses
+import pathlib
+import random
+import secrets
+import ssl
+import threading
+import time
+import urllib.parse
+
+import grpc
+import msgspec
+import urllib3
+from google.protobuf import descriptor_pb2, descriptor_pool, message_factory
+from google.rpc import error_details_pb2
+from grpc_reflection.v1alpha import reflection_pb2
+from grpc_status import rpc_status
+
+from vectron_tools.data.errors import RequestFailed, TransferError, say
+
+TIMEOUT_S = 60
+_SERVICE = "vectron.v1.Vectron"
+
+
+@dataclasses.dataclass(frozen=True)
+class Endpoint:
+    url: str
+    api_key: str | None = dataclasses.field(default=None, repr=False)
+    ca_cert: pathlib.Path | None = None  # replaces the default root certificates
+
+    @property
+    def uses_tls(self):
+        return urllib.parse.urlsplit(self.url).scheme == "https"
+
+
+class Retrier:
+    """Repeats a request with exponential backoff for up to `window_s`. Thread-safe."""
+
+    def __init__(self, window_s):
+        self._window_s = window_s
+        self._cancelled = threading.Event()
+
+    def cancel(self):
+        """Makes all current and future requests fail at their next error."""
+        self._cancelled.set()
+
+    def run(self, attempt):
+        started = time.monotonic()
+        backoff_s, reported = 0.02, False
+        while True:
+            try:
+                return attempt()
+            except RequestFailed as error:
+                elapsed_s = time.monotonic() - started
+                if not error.transient or elapsed_s >= self._window_s:
+                    raise
+                if elapsed_s > 5 and not reported:
+                    say(f"retrying for up to {self._window_s:g} s: {error}")
+                    reported = True
+                delay_s = max(error.retry_after_s, backoff_s * random.uniform(0.5, 1))
+                if self._cancelled.wait(min(delay_s, self._window_s - elapsed_s)):
+                    raise
+                backoff_s = min(2 * backoff_s, 2)
+
+
+def collection_path(name):
+    return "/collections/" + urllib.parse.quote(name, safe="")
+
+
+class RestClient:
+    """Sends idempotent requests to Vectron or Qdrant."""
+
+    def __init__(self, endpoint, retrier):
+        self.url = endpoint.url.rstrip("/")
+        self._retrier = retrier
+        headers = {"Content-Type": "application/json"}
+        if endpoint.api_key:
+            headers["api-key"] = endpoint.api_key
+        tls = ssl.create_default_context(cafile=endpoint.ca_cert) if endpoint.uses_tls else None
+        # retries=False also disables redirects, which could send the key to another host.
+        self._pool = urllib3.PoolManager(
+            headers=headers, ssl_context=tls, retries=False, timeout=TIMEOUT_S
+        )
+
+    def call(self, method, path, body=None, result_type=object):
+        """Returns the response's `result` as a msgspec type, or raises RequestFailed."""
+        data = self._retrier.run(lambda: self._attempt(method, path, body))
+        try:
+            result = msgspec.json.decode(data, type=dict[str, msgspec.Raw])["result"]
+            return msgspec.json.decode(result, type=result_type)
+        except (msgspec.MsgspecError, KeyError) as error:
+            raise RequestFailed(f"{method} {self.url}{path}: invalid response: {error}") from None
+
+    def _attempt(self, method, path, body):
+        data = None if body is None else msgspec.json.encode(body)
+        label = f"{method} {self.url}{path}"
+        try:
+            response = self._pool.request(method, self.url + path, body=data)
+        except urllib3.exceptions.HTTPError as error:
+            untrusted = any(isinstance(cause, ssl.SSLCertVerificationError) for cause in error.args)
+            raise RequestFailed(f"{label}: {error}", transient=not untrusted) from None
+        if response.status == 200:
+            return response.data
+        try:
+            status = msgspec.json.decode(response.data)["status"]
+            message, reason = status["error"], status.get("reason")
+        except (msgspec.MsgspecError, KeyError, TypeError):
+            message, reason = response.data[:200].decode(errors="replace"), None
+        retry_after = response.headers.get("Retry-After", "")
+        raise RequestFailed(
+            f"{label}: status {response.status}: {message}",
+            reason,
+            transient=response.status in (408, 429, 502, 503, 504),
+            retry_after_s=int(retry_after) if retry_after.isdecimal() else 0,
+        )
+
+
+def _request_failed(address, error):
+    info = error_details_pb2.ErrorInfo()
+    if status := rpc_status.from_call(error):
+        for detail in status.details:
+            detail.Unpack(info)
+    code, codes = error.code(), grpc.StatusCode
+    transient = code in (codes.UNAVAILABLE, codes.DEADLINE_EXCEEDED) or info.reason == "OVERLOADED"
+    if not info.reason:  # The error comes from the gRPC library or from a proxy.
+        transient |= code in (codes.INTERNAL, codes.CANCELLED, codes.RESOURCE_EXHAUSTED)
+        return RequestFailed(f"gRPC {address}: {code.name}: {error.details()}", None, transient)
+    retry_after_s = int(info.metadata.get("retry_after_ms", 0)) / 1000
+    return RequestFailed(error.details(), info.reason, transient, retry_after_s)
+
+
+def _declare_vectors_as_bytes(file):
+    """Packed floats are encoded like bytes. As bytes, they are copied instead of converted."""
+    packed = {("Point", "vector"), ("Record", "vector"), ("NamedVector", "values")}
+    for message in file.message_type:
+        for field in message.field:
+            if (message.name, field.name) in packed:
+                field.type, field.label = field.TYPE_BYTES, field.LABEL_OPTIONAL
+
+
+class GrpcClient:
+    """Calls Vectron's gRPC API, with message types obtained from the server by reflection.
+
+    Thread-safe. Each thread has its own connection and its own write session.
+    """
+
+    def __init__(self, address, endpoint, retrier):
+        self.address = address
+        self._retrier = retrier
+        self._metadata = [("api-key", endpoint.api_key)] if endpoint.api_key else []
+        self._credentials = None
+        if endpoint.uses_tls:
+            roots = endpoint.ca_cert.read_bytes() if endpoint.ca_cert else None
+            self._credentials = grpc.ssl_channel_credentials(roots)
+        self._local = threading.local()
+        self._channels = []
+        self._pool = descriptor_pool.DescriptorPool()
+        try:
+            # This is the first request, so an error probably means a wrong address or certificate.
+            (serialized,) = Retrier(window_s=1).run(self._fetch_descriptors)
+        except RequestFailed as error:
+            self.close()
+            raise TransferError(f"cannot use Vectron's gRPC API at {address}: {error}") from None
+        file = descriptor_pb2.FileDescriptorProto.FromString(serialized)
+        _declare_vectors_as_bytes(file)
+        self._pool.Add(file)
+        self._methods = self._pool.FindServiceByName(_SERVICE).methods_by_name
+
+    def close(self):
+        """Fails the requests in flight."""
+        self._retrier.cancel()
+        for channel in self._channels:
+            channel.close()
+
+    def request(self, method, /, **fields):
+        """Returns a new request message for `method`."""
+        return message_factory.GetMessageClass(self._methods[method].input_type)(**fields)
+
+    def call(self, method, request=None, /, **fields):
+        """Sends `request`, or one made of `fields`. Returns the response or raises RequestFailed."""
+        data = (request or self.request(method, **fields)).SerializeToString()
+        response_type = message_factory.GetMessageClass(self._methods[method].output_type)
+        stub = self._channel().unary_unary(f"/{_SERVICE}/{method}", None, response_type.FromString)
+
+        def attempt():
+            try:
+                return stub(data, timeout=TIMEOUT_S, metadata=self._metadata)
+            except grpc.RpcError as error:
+                raise _request_failed(self.address, error) from None
+
+        return self._retrier.run(attempt)
+
+    def write(self, method, request):
+        """Sends an idempotent write. Its session keeps a delayed attempt from applying twice."""
+        try:
+            return self._call_in_session(method, request)
+        except RequestFailed as error:
+            if error.reason != "OUTCOME_FORGOTTEN":
+                raise
+        return self._call_in_session(method, request)
+
+    def _call_in_session(self, method, request):
+        self._channel()
+        self._local.sequence += 1
+        request.session.session = self._local.session
+        request.session.sequence = request.session.acked_below = self._local.sequence
+        return self.call(method, request)
+
+    def _channel(self):
+        local = self._local
+        if not hasattr(local, "channel"):
+            options = [
+                ("grpc.max_receive_message_length", -1),
+                ("grpc.use_local_subchannel_pool", 1),
+                ("grpc.max_reconnect_backoff_ms", 2000),
+                ("grpc.enable_http_proxy", 0),
+            ]
+            if self._credentials:
+                local.channel = grpc.secure_channel(self.address, self._credentials, options)
+            else:
+                local.channel = grpc.insecure_channel(self.address, options)
+            local.session, local.sequence = secrets.randbits(64) | 1, 0
+            self._channels.append(local.channel)
+        return local.channel
+
+    def _fetch_descriptors(self):
+        # Versions v1 and v1alpha of the reflection service have the same messages.
+        stub = self._channel().stream_stream(
+            "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
+            reflection_pb2.ServerReflectionRequest.SerializeToString,
+            reflection_pb2.ServerReflectionResponse.FromString,
+        )
+        request = reflection_pb2.ServerReflectionRequest(file_containing_symbol=_SERVICE)
+        try:
+            (response,) = stub(iter([request]), timeout=TIMEOUT_S, metadata=self._metadata)
+        except grpc.RpcError as error:
+            raise _request_failed(self.address, error) from None
+        if not response.HasField("file_descriptor_response"):
+            raise RequestFailed(f"the server does not implement {_SERVICE}")
+        return response.file_descriptor_response.file_descriptor_proto

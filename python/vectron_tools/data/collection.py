@@ -1,0 +1,220 @@
+"""Reads and writes one Vectron collection.
+
+Points use gRPC, because REST accepts no string ids and converts floats to text. Payload indexes,
+strict mode and aliases use REST, because Qdrant describes them in the same format.
+"""
+
+import functools
+import itertools
+
+import msgspec
+from google.protobuf import json_format
+
+from vectron_tools.data.client import collection_path
+from vectron_tools.data.errors import RequestFailed, TransferError, say
+from vectron_tools.data.points import FLOAT, Multi, Point, Sparse
+
+_ID_SET_PAGE_SIZE = 10_000
+_EVERYTHING = {"payload": True, "vectors": True}
+
+
+class Settings(msgspec.Struct):
+    """Everything that defines a collection, except for its name and its data."""
+
+    config: dict  # vectron.v1.CollectionConfig in protobuf's JSON format
+    payload_indexes: dict[str, dict | str] = {}  # a REST `field_schema` by field
+    metadata: str = ""  # a JSON object
+    strict_mode: dict = {}
+
+
+def allowed_page_size(strict_mode, wanted):
+    """Returns how many of `wanted` items a scroll may request."""
+    limit = strict_mode.get("enabled") and strict_mode.get("max_query_limit")
+    return min(wanted, limit or wanted)
+
+
+def payload_indexes(info):
+    """Extracts Settings.payload_indexes from the REST description of a collection."""
+    return {
+        field: without_nulls(index.get("params") or {}) or index["data_type"]
+        for field, index in (info.get("payload_schema") or {}).items()
+    }
+
+
+def without_nulls(options):
+    return {key: value for key, value in options.items() if value is not None}
+
+
+def _encode_id(point_id):
+    return {"number": point_id} if type(point_id) is int else {"text": point_id}
+
+
+def _decode_id(message):
+    return message.text or message.number
+
+
+def _encode_point(point, message):
+    if type(point.id) is int:
+        message.id.number = point.id
+    else:
+        message.id.text = point.id
+    if point.payload:
+        message.payload = point.payload
+    for name, vector in point.vectors.items():
+        if type(vector) is Sparse:
+            message.vectors.add(name=name, values=vector.values, indices=vector.indices)
+        elif type(vector) is Multi:
+            message.vectors.add(name=name, values=vector.values, vector_count=vector.count)
+        elif name:
+            message.vectors.add(name=name, values=vector)
+        else:
+            message.vector = vector
+
+
+def _decode_point(record, multi_dimension):
+    vectors = {}
+    if values := record.vector:
+        # Record.vector also holds an unnamed multivector, without the number of its vectors.
+        count = multi_dimension and len(values) // FLOAT.itemsize // multi_dimension
+        vectors[""] = Multi(count, values) if count else values
+    for vector in record.vectors:
+        values = vector.values
+        if vector.vector_count:
+            vectors[vector.name] = Multi(vector.vector_count, values)
+        elif vector.indices or not values:
+            vectors[vector.name] = Sparse(tuple(vector.indices), values)
+        else:
+            vectors[vector.name] = values
+    return Point(_decode_id(record.id), vectors, record.payload)
+
+
+class Collection:
+    """A collection that may not exist yet. Thread-safe. Methods raise RequestFailed."""
+
+    def __init__(self, rest, grpc, name):
+        self.name = name
+        self._rest = rest
+        self._grpc = grpc
+        self._path = collection_path(name)
+
+    def unique_id(self):
+        """Returns a value that changes if the collection is recreated, or None if it is absent."""
+        try:
+            found = self._describe()
+        except RequestFailed as error:
+            if error.reason == "COLLECTION_NOT_FOUND":
+                return None
+            raise
+        return f"{found.id}-{found.created_at_ms}"
+
+    def settings(self):
+        found = self._describe()
+        found.config.ClearField("name")
+        return Settings(
+            config=json_format.MessageToDict(found.config, preserving_proto_field_name=True),
+            payload_indexes=payload_indexes(self._rest.call("GET", self._path)),
+            metadata=found.metadata,
+            strict_mode=msgspec.json.decode(found.strict_mode or "{}"),
+        )
+
+    def create(self, config):
+        request = self._grpc.request("CreateCollection")
+        try:
+            json_format.ParseDict(config | {"name": self.name}, request.config)
+        except json_format.ParseError as error:
+            raise TransferError(f"the server does not support these settings: {error}") from None
+        try:
+            self._grpc.call("CreateCollection", request)
+        except RequestFailed as error:
+            if error.reason != "COLLECTION_EXISTS":  # An attempt with an unknown outcome succeeded.
+                raise
+
+    def set_indexes_and_metadata(self, settings):
+        for field, schema in settings.payload_indexes.items():
+            body = {"field_name": field, "field_schema": schema}
+            self._rest.call("PUT", f"{self._path}/index?wait=true", body)
+        if settings.metadata:
+            self._grpc.call("ChangeCollection", name=self.name, metadata=settings.metadata)
+
+    def set_strict_mode(self, limits):
+        """Sets the limits one by one, and warns about those that the server does not support."""
+        for key, value in limits.items():
+            try:
+                self._rest.call("PATCH", self._path, {"strict_mode_config": {key: value}})
+            except RequestFailed as error:
+                if error.reason not in ("UNSUPPORTED", "INVALID_ARGUMENT"):
+                    raise
+                say(f"warning: {self.name}: the strict mode limit {key} was not copied: {error}")
+
+    def add_alias(self, alias):
+        """Creates the alias, unless it already routes requests to another collection."""
+        aliases = self._rest.call("GET", "/aliases")["aliases"]
+        owner = {each["alias_name"]: each["collection_name"] for each in aliases}.get(alias)
+        if owner is None:
+            action = {"create_alias": {"collection_name": self.name, "alias_name": alias}}
+            self._rest.call("POST", "/collections/aliases", {"actions": [action]})
+        elif owner != self.name:
+            say(f"warning: the alias {alias} was not copied, because it refers to {owner}")
+
+    def count(self):
+        return self._grpc.call("Count", collection=self.name).count
+
+    def upsert(self, points):
+        request = self._grpc.request("StoreVector", collection=self.name)
+        add = request.points.add
+        for point in points:
+            _encode_point(point, add())
+        self._grpc.write("StoreVector", request)
+
+    def get(self, ids):
+        """Returns the points that exist, by id."""
+        ids = list(map(_encode_id, ids))
+        response = self._grpc.call("GetVectors", collection=self.name, ids=ids, select=_EVERYTHING)
+        return {point.id: point for point in self._decode(response.points)}
+
+    def scroll(self, first_id, page_size):
+        """Yields (points, first id of the next page or None), from `first_id` or the start."""
+        for page in self._pages("Scroll", first_id, page_size, select=_EVERYTHING):
+            next_id = _decode_id(page.next) if page.HasField("next") else None
+            yield self._decode(page.points), next_id
+
+    def id_set_names(self):
+        return [each.name for each in self._grpc.call("ListIdSets", collection=self.name).id_sets]
+
+    def read_id_set(self, name):
+        """Yields the ids in order."""
+        for page in self._pages("ScrollIdSet", None, _ID_SET_PAGE_SIZE, name=name):
+            yield from map(_decode_id, page.ids)
+
+    def write_id_set(self, name, ids):
+        """Replaces the set with the ids of an iterator."""
+        change = "replace"
+        while (page := list(itertools.islice(ids, _ID_SET_PAGE_SIZE))) or change == "replace":
+            fields = {"name": name, change: {"ids": list(map(_encode_id, page))}}
+            request = self._grpc.request("ChangeIdSet", collection=self.name, **fields)
+            self._grpc.write("ChangeIdSet", request)
+            change = "add"
+
+    def _decode(self, records):
+        return [_decode_point(record, self._multi_dimension) for record in records]
+
+    def _describe(self):
+        return self._grpc.call("GetCollection", name=self.name).collection
+
+    @functools.cached_property
+    def _multi_dimension(self):
+        """The dimension of the unnamed vector if it is a multivector, otherwise None."""
+        vectors = json_format.MessageToDict(self._describe().config)["vectors"]
+        unnamed = next((vector for vector in vectors if "name" not in vector), {})
+        return unnamed["dimension"] if unnamed.get("kind") == "VECTOR_KIND_MULTI" else None
+
+    def _pages(self, method, first_id, page_size, **fields):
+        strict_mode = msgspec.json.decode(self._describe().strict_mode or "{}")
+        fields["limit"] = allowed_page_size(strict_mode, page_size)
+        start = None if first_id is None else _encode_id(first_id)
+        while True:
+            page = self._grpc.call(method, collection=self.name, **fields, **{"from": start})
+            yield page
+            if not page.HasField("next"):
+                return
+            start = page.next

@@ -1,0 +1,31 @@
+"""Decides which columns of a file hold the id, the vectors and the payload."""
+
+import dataclasses
+
+from vectron_tools.data.errors import TransferError
+
+# If this is the only column left for the payload, it holds the payload itself and not one field.
+PAYLOAD_COLUMN = "payload"
+
+
+@dataclasses.dataclass(frozen=True)
+class ColumnMapping:
+    id: str | None = None  # None: the column "id", or row numbers if there is none
+    vectors: dict[str, str] = dataclasses.field(default_factory=dict)  # the column by vector name
+    excluded: tuple[str, ...] = ()
+
+    def resolve(self, path, columns, default_vectors):
+        """Returns the mapping for a file with `columns`, or raises if a named one is missing."""
+        for column in (self.id, *self.vectors.values(), *self.excluded):
+            if column is not None and column not in columns:
+                raise TransferError(
+                    f"{path} has no column '{column}'. Its columns are: {', '.join(columns)}"
+                )
+        has_id = "id" in columns and "id" not in self.excluded
+        return ColumnMapping(
+            self.id or ("id" if has_id else None), self.vectors or default_vectors, self.excluded
+        )
+
+    def payload_columns(self, columns):
+        used = {self.id, *self.vectors.values(), *self.excluded}
+        return [column for column in columns if column not in used]

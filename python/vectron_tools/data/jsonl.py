@@ -1,0 +1,89 @@
+"""JSON Lines files, with one object per point."""
+
+import itertools
+
+import msgspec
+import numpy as np
+import orjson
+
+from vectron_tools.data import points
+from vectron_tools.data.columns import PAYLOAD_COLUMN
+from vectron_tools.data.errors import TransferError
+from vectron_tools.data.points import FLOAT, BadRow, Multi, Point, Sparse
+
+_LINE_BYTES_MAX = 256 << 20
+_decode_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+
+
+def read_lines(path):
+    with open(path, "rb", buffering=1 << 20) as file:
+        for row in itertools.count(1):
+            line = file.readline(_LINE_BYTES_MAX)
+            if not line:
+                return
+            if len(line) == _LINE_BYTES_MAX:
+                raise TransferError(f"{path}, row {row}: the line exceeds {_LINE_BYTES_MAX} bytes")
+            yield line
+
+
+class JsonlFile:
+    """A row is a line. The first valid line determines whether rows have ids."""
+
+    def __init__(self, path, mapping):
+        self.path = path
+        self.row_count = sum(1 for _ in read_lines(path))
+        self._mapping = mapping.resolve(path, self._first_keys(), {"": "vector"})
+
+    def rows(self, start, first_id):
+        """Yields a Point, a BadRow or, for a blank line, None. See `FileSource`."""
+        lines = itertools.islice(read_lines(self.path), start, None)
+        for default_id, line in enumerate(lines, first_id + start):
+            try:
+                yield None if line.isspace() else self._parse(line, default_id)
+            except points.ROW_ERRORS as error:
+                yield BadRow(str(error))
+
+    def _first_keys(self):
+        for line in read_lines(self.path):
+            try:
+                return list(_decode_members(line))
+            except points.ROW_ERRORS:
+                continue  # `rows` reports it.
+        return []
+
+    def _parse(self, line, point_id):
+        members, mapping = _decode_members(line), self._mapping
+        if mapping.id is not None:
+            if mapping.id not in members:
+                raise ValueError(f"'{mapping.id}' is missing")
+            point_id = points.parse_id(msgspec.json.decode(members[mapping.id]))
+        vectors = {}
+        for name, key in mapping.vectors.items():
+            vectors |= points.parse_vectors(msgspec.json.decode(members.get(key, b"null")), name)
+        keys = mapping.payload_columns(members)
+        if keys == [PAYLOAD_COLUMN]:
+            payload = members[PAYLOAD_COLUMN]
+        else:
+            payload = msgspec.json.encode({key: members[key] for key in keys}) if keys else b""
+        return Point(point_id, vectors, points.parse_payload(payload))
+
+
+def _vector_json(vector):
+    if type(vector) is Sparse:
+        return {"indices": vector.indices, "values": np.frombuffer(vector.values, FLOAT)}
+    if type(vector) is Multi:
+        return np.frombuffer(vector.values, FLOAT).reshape(vector.count, -1)
+    return np.frombuffer(vector, FLOAT)
+
+
+def write(file, rows):
+    """Writes points in the format of the REST API, with the shortest exact form of each float."""
+    for point in rows:
+        line = {"id": point.id}
+        if vectors := {name: _vector_json(vector) for name, vector in point.vectors.items()}:
+            is_unnamed = vectors.keys() == {""}
+            line["vector"] = vectors[""] if is_unnamed else vectors
+        if point.payload:
+            # JSON has line breaks only between tokens.
+            line["payload"] = orjson.Fragment(point.payload.replace("\n", " ").replace("\r", " "))
+        file.write(orjson.dumps(line, option=orjson.OPT_SERIALIZE_NUMPY) + b"\n")

@@ -1,0 +1,218 @@
+"""Loads a source into a collection."""
+
+import collections
+import concurrent.futures
+import dataclasses
+import pathlib
+import time
+
+import msgspec
+
+from vectron_tools.data import checkpoint, verify
+from vectron_tools.data.errors import RequestFailed, TransferError, progress, say
+from vectron_tools.data.points import BadRow, Point
+
+_CHECKPOINT_INTERVAL_S = 1
+# The server validates a request before it writes any point, so these errors change nothing.
+_INVALID_REQUEST = ("INVALID_ARGUMENT", "LIMIT_EXCEEDED", "REQUEST_TOO_LARGE")
+
+
+@dataclasses.dataclass(frozen=True)
+class LoadOptions:
+    checkpoint_path: pathlib.Path
+    skip_log_path: pathlib.Path
+    batch_size: int
+    parallel: int  # requests in flight
+    config_overrides: dict  # members of Settings.config
+    skip_bad_rows: bool
+    append: bool  # accept a collection that this job did not create
+    restart: bool  # read the source from the beginning
+    verify: bool
+
+
+class _State(msgspec.Struct):
+    """The checkpoint. Each row before `position` is durably written or logged as skipped."""
+
+    source: str  # a digest of Source.fingerprint
+    creates_collection: bool
+    collection_id: str | None  # None until the collection is known to exist
+    position: int = 0
+    cursor: object = None
+    written_count: int = 0
+    skipped_count: int = 0
+    skip_log_bytes: int = 0
+    finished: bool = False
+
+
+class Loader:
+    """One resumable import. The caller deletes the checkpoint when it no longer needs it.
+
+    The calling thread reads the source and owns the checkpoint. Pool threads send the batches.
+    Rows after the checkpoint may be written twice, which is harmless because they are upserts.
+    """
+
+    def __init__(self, source, collection, options):
+        self._source = source
+        self._collection = collection
+        self._options = options
+        self._state = self._initial_state()
+        self._skip_log = checkpoint.SkipLog(options.skip_log_path, self._state.skip_log_bytes)
+        self._next_save = 0
+
+    def run(self):
+        """Returns a summary, or raises TransferError."""
+        state, collection = self._state, self._collection
+        resumed_at, load_s = state.position, 0
+        if not state.finished:
+            settings = self._prepare_collection() if state.creates_collection else None
+            started = time.monotonic()
+            self._write_points()
+            load_s = time.monotonic() - started
+            for name, ids in self._source.id_sets():
+                collection.write_id_set(name, ids)
+            if self._options.verify:
+                self._verify()
+            # Strict mode could reject the requests above, and aliases must not expose partial data.
+            if settings:
+                collection.set_strict_mode(settings.strict_mode)
+            for alias in self._source.aliases:
+                collection.add_alias(alias)
+            state.finished = True
+            self._save()
+        if state.skipped_count:
+            say(f"warning: {state.skipped_count} rows were skipped. See {self._skip_log.path}.")
+        return {
+            "collection": collection.name,
+            "written": state.written_count,
+            "skipped": state.skipped_count,
+            "resumed_at": resumed_at,
+            "verified": self._options.verify,
+            "load_seconds": round(load_s, 3),
+        }
+
+    def _initial_state(self):
+        options, name = self._options, self._collection.name
+        source = checkpoint.digest([name, self._source.fingerprint])
+        collection_id = self._collection.unique_id()
+        saved = checkpoint.load(options.checkpoint_path, _State)
+        same_source = saved and saved.source == source
+        if same_source and saved.collection_id is None:  # It stopped around the creation.
+            return saved
+        same_collection = saved and collection_id and saved.collection_id == collection_id
+        if saved and not options.restart:
+            if same_source and same_collection:
+                say(f"resuming {name} after row {saved.position}")
+                return saved
+            if saved.collection_id is not None:
+                raise TransferError(
+                    f"{options.checkpoint_path} is a checkpoint for a different "
+                    f"{'collection or server' if same_source else 'or modified input'}. "
+                    "Pass --restart to start from the first row."
+                )
+        if same_collection:
+            return _State(source, saved.creates_collection, collection_id)
+        if collection_id and not options.append:
+            raise TransferError(
+                f"the collection {name} exists. Pass --append to write into it, which replaces "
+                "points with the same ids."
+            )
+        return _State(source, collection_id is None, collection_id)
+
+    def _prepare_collection(self):
+        settings = self._source.settings()
+        if self._state.collection_id is None:
+            self._save()  # After a crash, this shows that the collection belongs to this job.
+            try:
+                self._collection.create(settings.config | self._options.config_overrides)
+            except RequestFailed as error:
+                if not error.transient:
+                    self._options.checkpoint_path.unlink()
+                raise
+            self._state.collection_id = self._collection.unique_id()
+            self._save()
+        self._collection.set_indexes_and_metadata(settings)
+        return settings
+
+    def _write_points(self):
+        state, options = self._state, self._options
+        pending = collections.deque()  # (batch, its ids, future), in source order
+        pool = concurrent.futures.ThreadPoolExecutor(options.parallel)
+        bar = progress(f"loading {self._collection.name}", self._source.row_count, state.position)
+
+        def finish_oldest():
+            batch, _, future = pending.popleft()
+            self._record(batch, future.result())
+            bar.update(len(batch.rows))
+
+        try:
+            for batch in self._source.batches(options.batch_size, state.position, state.cursor):
+                ids = {row.id for row in batch.rows if type(row) is Point}
+                # Batches that share an id must not overlap, so that the last row wins.
+                while pending and (
+                    len(pending) > options.parallel
+                    or pending[0][2].done()
+                    or any(not ids.isdisjoint(other) for _, other, _ in pending)
+                ):
+                    finish_oldest()
+                pending.append((batch, ids, pool.submit(self._write_batch, batch)))
+            while pending:
+                finish_oldest()
+        finally:
+            pool.shutdown(wait=False, cancel_futures=True)  # Closing the client ends the requests.
+            bar.close()
+        self._save()
+
+    def _write_batch(self, batch):
+        """Returns the reason for each bad row, by index."""
+        rows = batch.rows
+        reasons = {index: row.reason for index, row in enumerate(rows) if type(row) is BadRow}
+
+        def write(indexes):
+            """Bisects a rejected request, so that the server alone defines what is valid."""
+            if not indexes:
+                return
+            if reasons and not self._options.skip_bad_rows and min(reasons) < indexes[0]:
+                return  # The import stops at that earlier row.
+            try:
+                return self._collection.upsert([rows[index] for index in indexes])
+            except RequestFailed as error:
+                if error.reason not in _INVALID_REQUEST:
+                    raise
+                if len(indexes) == 1:
+                    reasons[indexes[0]] = str(error).replace("point 0 (", "point (", 1)
+                    return
+            write(indexes[: len(indexes) // 2])
+            write(indexes[len(indexes) // 2 :])
+
+        write([index for index, row in enumerate(rows) if type(row) is Point])
+        return reasons
+
+    def _record(self, batch, reasons):
+        state = self._state
+        if reasons and not self._options.skip_bad_rows:
+            self._save()
+            index = min(reasons)
+            raise TransferError(
+                f"{batch.locate(index)}: {reasons[index]}\nTo continue without such rows, repeat "
+                "the command with --skip-bad-rows."
+            )
+        if reasons:
+            self._skip_log.append(batch, reasons)
+        state.position, state.cursor = batch.position + len(batch.rows), batch.cursor
+        state.written_count += sum(row is not None for row in batch.rows) - len(reasons)
+        state.skipped_count += len(reasons)
+        state.skip_log_bytes = self._skip_log.size_bytes
+        if time.monotonic() >= self._next_save:
+            self._save()
+            self._next_save = time.monotonic() + _CHECKPOINT_INTERVAL_S
+
+    def _verify(self):
+        source, collection = self._source, self._collection
+        skipped = self._skip_log.positions()
+        count = verify.verify_points(source, collection, self._options.batch_size, skipped)
+        if self._state.creates_collection and source.has_unique_ids:
+            verify.verify_count(collection, count)
+        verify.verify_id_sets(source, collection)
+
+    def _save(self):
+        checkpoint.save(self._options.checkpoint_path, self._state)

@@ -1,0 +1,124 @@
+"""Points in memory, and their conversion from decoded JSON.
+
+Vector components are little-endian float32 bytes, as in Arrow, NumPy and protobuf. They move
+between these without conversion, and `==` compares them bit by bit. A dense vector is plain bytes.
+Payloads stay JSON text, so that numbers keep all of their digits.
+"""
+
+import re
+import reprlib
+import uuid
+from typing import NamedTuple
+
+import msgspec
+import numpy as np
+
+FLOAT = np.dtype("<f4")
+
+# What converting one malformed row can raise.
+ROW_ERRORS = (ValueError, OverflowError, RecursionError, msgspec.MsgspecError)
+
+
+class Sparse(NamedTuple):
+    indices: tuple[int, ...]  # ascending
+    values: bytes
+
+
+class Multi(NamedTuple):
+    count: int
+    values: bytes  # `count` vectors of equal length, concatenated
+
+
+class Point(NamedTuple):
+    id: int | str
+    vectors: dict[str, bytes | Sparse | Multi]  # "" is the unnamed vector
+    payload: str  # a JSON object, or "" for none
+
+    def size_bytes(self):
+        """Returns the approximate size in memory, which exceeds the size in a request."""
+        size = 300 + len(self.payload)
+        for vector in self.vectors.values():
+            size += len(vector) if type(vector) is bytes else len(vector.values)
+            if type(vector) is Sparse:
+                size += 40 * len(vector.indices)
+        return size
+
+
+class BadRow(NamedTuple):
+    reason: str
+
+
+_HYPHENATED = "-".join(f"[0-9a-fA-F]{{{length}}}" for length in (8, 4, 4, 4, 12))
+_UUID = re.compile(rf"[0-9a-fA-F]{{32}}|(urn:uuid:)?{_HYPHENATED}|\{{{_HYPHENATED}\}}")
+
+
+def parse_id(value):
+    """Returns the id in the form that the server stores, or raises ValueError."""
+    if type(value) is int and 0 <= value < 2**64:
+        return value
+    if isinstance(value, str) and value:
+        return str(uuid.UUID(value)) if _UUID.fullmatch(value) else value
+    if isinstance(value, bytes) and len(value) == 16:
+        value = uuid.UUID(bytes=value)
+    if isinstance(value, uuid.UUID):
+        return str(value)
+    raise ValueError(
+        f"the id is {reprlib.repr(value)}, but must be an unsigned 64-bit integer, a UUID or a "
+        "non-empty string"
+    )
+
+
+# The shortest decimal form of this float32 rounds to its neighbor if it is first parsed as a
+# float64, as JSON parsers do.
+_DOUBLE_ROUNDED_DECIMAL = 7.038531e-26
+_DOUBLE_ROUNDED_FLOAT = np.uint32(0x15AE43FD).view(np.float32)
+
+
+def _pack(numbers):
+    doubles = np.array(msgspec.convert(numbers, list[float]))
+    affected = np.abs(doubles) == _DOUBLE_ROUNDED_DECIMAL
+    doubles[affected] = np.copysign(_DOUBLE_ROUNDED_FLOAT, doubles[affected])
+    with np.errstate(over="ignore"):  # The server rejects the resulting infinity.
+        return doubles.astype(FLOAT).tobytes()
+
+
+def join_multi(rows):
+    """Returns the multivector of dense `rows`, or raises ValueError."""
+    if not rows or not all(row and len(row) == len(rows[0]) for row in rows):
+        raise ValueError("a multivector must have one or more vectors of the same length")
+    return Multi(len(rows), b"".join(rows))
+
+
+def is_sparse(value):
+    return isinstance(value, dict) and value.keys() == {"indices", "values"}
+
+
+def parse_vector(value):
+    """Converts a list, a list of lists or {"indices", "values"}. Raises one of ROW_ERRORS."""
+    if is_sparse(value):
+        indices = msgspec.convert(value["indices"], list[int])
+        values = np.frombuffer(_pack(value["values"]), FLOAT)
+        if len(indices) != len(values):
+            raise ValueError(f"a sparse vector has {len(indices)} indices and {len(values)} values")
+        if indices and not (min(indices) >= 0 and max(indices) < 2**32):
+            raise ValueError("the indices of a sparse vector must be unsigned 32-bit integers")
+        return Sparse(tuple(sorted(indices)), values[np.argsort(indices)].tobytes())
+    if not isinstance(value, list) or not value:
+        raise ValueError(
+            f"a vector is {reprlib.repr(value)}, but must be a non-empty array, or an object with "
+            "'indices' and 'values'"
+        )
+    return join_multi(list(map(_pack, value))) if isinstance(value[0], list) else _pack(value)
+
+
+def parse_vectors(value, name=""):
+    """Converts null, one vector to be called `name`, or an object of vectors by name."""
+    by_name = isinstance(value, dict) and not is_sparse(value) and not name
+    vectors = value if by_name else {name: value}
+    return {key: parse_vector(each) for key, each in vectors.items() if each is not None}
+
+
+def parse_payload(raw):
+    """Converts JSON bytes. The server checks that they are an object."""
+    text = str(raw, "utf-8")
+    return "" if text == "null" else text

@@ -1,0 +1,136 @@
+"""Reads a collection from a running Qdrant, through its REST API."""
+
+import msgspec
+
+from vectron_tools.data import points
+from vectron_tools.data.client import collection_path
+from vectron_tools.data.collection import (
+    Settings,
+    allowed_page_size,
+    payload_indexes,
+    without_nulls,
+)
+from vectron_tools.data.errors import TransferError, say
+from vectron_tools.data.source import METRICS, Batch, Source
+
+# Qdrant does not limit the size of a response, so pages are small.
+_PAGE_SIZE_MAX = 256
+
+
+class _Record(msgspec.Struct):
+    id: int | str
+    vector: msgspec.Raw = msgspec.Raw(b"null")
+    payload: msgspec.Raw = msgspec.Raw(b"null")
+
+
+class _Page(msgspec.Struct):
+    points: list[_Record]
+    next_page_offset: int | str | None = None
+
+
+def list_collections(rest):
+    return sorted(each["name"] for each in rest.call("GET", "/collections")["collections"])
+
+
+def _parse_record(record):
+    try:
+        vectors = points.parse_vectors(msgspec.json.decode(record.vector))
+        payload = points.parse_payload(record.payload)
+        return points.Point(points.parse_id(record.id), vectors, payload)
+    except points.ROW_ERRORS as error:
+        return points.BadRow(f"id {record.id}: {error}")
+
+
+def _dense_config(name, params, defaults, warn):
+    """Translates one vector's settings. Those of the collection are its `defaults`."""
+    label = f"the vector '{name}'" if name else "the vector"
+    hnsw = (defaults.get("hnsw_config") or {}) | without_nulls(params.get("hnsw_config") or {})
+    config = {"name": name, "dimension": params["size"], "metric": METRICS[params["distance"]]}
+    config["hnsw"] = {}
+    for theirs, ours, low, high in (
+        ("m", "m", 2, 64),
+        ("ef_construct", "ef_construction", 4, 4096),
+    ):
+        if (value := hnsw.get(theirs)) is None:
+            continue
+        if value:  # 0 disables Qdrant's graph. Vectron's default applies.
+            config["hnsw"][ours] = min(max(value, low), high)
+        if not low <= value <= high:
+            used = config["hnsw"].get(ours, "the default")
+            warn(f"{label} has hnsw_config.{theirs} {value}. Vectron uses {used}.")
+    quantization = params.get("quantization_config") or defaults.get("quantization_config")
+    if isinstance(quantization, dict) and "scalar" not in quantization:
+        warn(f"{label} has {', '.join(quantization)} quantization. Vectron uses 8-bit scalar.")
+    if params.get("datatype") not in (None, "float32"):
+        warn(f"{label} has the datatype {params['datatype']}. Vectron stores it as float32.")
+    if params.get("multivector_config"):
+        return config | {"kind": "VECTOR_KIND_MULTI"}
+    return config | {"on_disk": bool(params.get("on_disk"))}
+
+
+def _sparse_config(name, params):
+    idf_weighting = (params or {}).get("modifier") == "idf"
+    config = {"name": name, "kind": "VECTOR_KIND_SPARSE", "metric": METRICS["Dot"]}
+    return config | {"idf_weighting": idf_weighting}
+
+
+class QdrantSource(Source):
+    """Scrolls in id order. The cursor is the id of the next point."""
+
+    def __init__(self, rest, name):
+        self._rest = rest
+        self._name = name
+        self._path = collection_path(name)
+        info = rest.call("GET", self._path)
+        try:
+            self._settings = self._translate(info)
+        except (KeyError, TypeError, AttributeError) as error:
+            raise TransferError(f"cannot interpret the settings of {name}: {error!r}") from None
+        aliases = rest.call("GET", f"{self._path}/aliases")["aliases"]
+        self.aliases = [each["alias_name"] for each in aliases]
+        self.row_count = info.get("points_count") or 0
+        self.fingerprint = [rest.url, name]
+
+    def settings(self):
+        return self._settings
+
+    def batches(self, size, position=0, cursor=None):
+        limit = allowed_page_size(self._settings.strict_mode, min(size, _PAGE_SIZE_MAX))
+        while cursor is not None or position == 0:
+            body = {"offset": cursor, "limit": limit, "with_payload": True, "with_vector": True}
+            page = self._rest.call("POST", f"{self._path}/points/scroll", body, _Page)
+            rows, cursor = list(map(_parse_record, page.points)), page.next_page_offset
+            yield Batch(self._rest.url + self._path, position + 1, position, rows, cursor)
+            if cursor is None:
+                return
+            position += len(rows)
+
+    def _translate(self, info):
+        config = info["config"]
+        params = config["params"]
+        if params.get("sharding_method") == "custom":
+            raise TransferError(
+                f"{self._name} uses custom sharding, which Vectron does not have. Its shard keys "
+                "would be lost, and points with the same id would replace each other."
+            )
+
+        def warn(text):
+            say(f"warning: {self._name}: {text}")
+
+        dense = params.get("vectors") or {}
+        if isinstance(dense.get("size"), int):
+            dense = {"": dense}
+        sparse = params.get("sparse_vectors") or {}
+        vectors = [_dense_config(name, each, config, warn) for name, each in dense.items()]
+        vectors += [_sparse_config(name, each) for name, each in sparse.items()]
+        metadata = config.get("metadata")
+        return Settings(
+            config={
+                "vectors": vectors,
+                "shard_count": params.get("shard_number"),
+                "replication_factor": params.get("replication_factor"),
+            },
+            payload_indexes=payload_indexes(info),
+            metadata=msgspec.json.encode(metadata).decode() if metadata else "",
+            strict_mode=without_nulls(config.get("strict_mode_config") or {}),
+        )

@@ -1,0 +1,140 @@
+"""The interface of everything that can be loaded into a collection, and the source for files."""
+
+import abc
+import collections
+from typing import NamedTuple
+
+from vectron_tools.data.collection import Settings
+from vectron_tools.data.errors import TransferError
+from vectron_tools.data.jsonl import JsonlFile
+from vectron_tools.data.npy import NumpyFile
+from vectron_tools.data.parquet import ParquetFile
+from vectron_tools.data.points import FLOAT, BadRow, Multi, Point, Sparse
+
+METRICS = {
+    "Cosine": "METRIC_COSINE",
+    "Dot": "METRIC_DOT",
+    "Euclid": "METRIC_L2",
+    "Manhattan": "METRIC_MANHATTAN",
+}
+_BATCH_BYTES = 4 << 20
+_SAMPLE_ROWS = 1000
+
+
+class Batch(NamedTuple):
+    """Consecutive rows from one file or collection."""
+
+    origin: str
+    first_row: int  # of `origin`, counting from 1
+    position: int  # the number of rows that precede the batch in the whole source
+    rows: list[Point | BadRow | None]  # None is a blank line
+    cursor: object = None  # what the source needs, besides a position, to continue after the batch
+
+    def locate(self, index):
+        return f"{self.origin}, row {self.first_row + index}"
+
+
+class Source(abc.ABC):
+    """A sequence of rows that can be read repeatedly, and from any batch boundary."""
+
+    row_count: int  # may be an estimate
+    fingerprint: object  # a JSON value that changes if positions lose their meaning
+    has_unique_ids = True
+    aliases = ()
+
+    @abc.abstractmethod
+    def settings(self):
+        """Returns the Settings of a collection that can hold the rows."""
+
+    @abc.abstractmethod
+    def batches(self, size, position=0, cursor=None):
+        """Yields batches of at most `size` rows."""
+
+    def id_sets(self):
+        """Yields the name of each id set and an iterator over its ids, in the server's order."""
+        return ()
+
+
+def file_batches(file, first_id, size, start):
+    """Yields the rows of `file` from `start`, in batches bounded by `size` and by bytes."""
+    rows, size_bytes = [], 0
+    for row in file.rows(start, first_id):
+        rows.append(row)
+        if type(row) is Point:
+            size_bytes += row.size_bytes()
+        if len(rows) == size or size_bytes >= _BATCH_BYTES:
+            yield Batch(str(file.path), start + 1, first_id + start, rows)
+            start += len(rows)
+            rows, size_bytes = [], 0
+    if rows:
+        yield Batch(str(file.path), start + 1, first_id + start, rows)
+
+
+def open_file(path, mapping, payloads=None):
+    """Opens a file by its extension. `payloads` is the JSONL file that accompanies a .npy file."""
+    match path.suffix.lower():
+        case ".parquet" | ".pq":
+            return ParquetFile(path, mapping)
+        case ".jsonl" | ".ndjson":
+            return JsonlFile(path, mapping)
+        case ".npy":
+            return NumpyFile({"": path}, payloads and JsonlFile(payloads, mapping))
+    raise TransferError(f"{path}: expected a .parquet, .jsonl or .npy file, or an export directory")
+
+
+def _vector_shape(vector):
+    if type(vector) is Sparse:
+        return "VECTOR_KIND_SPARSE", 0
+    if type(vector) is Multi:
+        return "VECTOR_KIND_MULTI", len(vector.values) // FLOAT.itemsize // vector.count
+    return "VECTOR_KIND_DENSE", len(vector) // FLOAT.itemsize
+
+
+class FileSource(Source):
+    """Files from any producer, read in order.
+
+    A file has a `path`, a `row_count` and a method `rows(start, first_id)`, which yields one item
+    per row after skipping `start` rows. If the file has no ids, its first row gets `first_id`.
+    """
+
+    has_unique_ids = False
+
+    def __init__(self, paths, mapping, distance, payloads=None):
+        self._distance = distance
+        self._files = [open_file(path, mapping, payloads) for path in paths]
+        self.row_count = sum(file.row_count for file in self._files)
+        self.fingerprint = [mapping] + [
+            (str(path.resolve()), path.stat().st_size, path.stat().st_mtime_ns)
+            for path in filter(None, [*paths, payloads])
+        ]
+
+    def settings(self):
+        """Infers each vector's kind and dimension from the majority of the first rows."""
+        shapes, problems = collections.defaultdict(collections.Counter), []
+        for batch in self.batches(_SAMPLE_ROWS):
+            for index, row in enumerate(batch.rows):
+                if type(row) is BadRow:
+                    problems.append(f"{batch.locate(index)}: {row.reason}")
+                elif row:
+                    for name, vector in row.vectors.items():
+                        shapes[name][_vector_shape(vector)] += 1
+            if batch.position + len(batch.rows) >= _SAMPLE_ROWS:
+                break
+        if not shapes:
+            hint = "the first rows have no vectors. Name the column with --vector."
+            raise TransferError(problems[0] if problems else hint)
+        vectors = []
+        for name, counts in shapes.items():
+            kind, dimension = counts.most_common(1)[0][0]
+            if not name and not dimension:
+                raise TransferError("a sparse vector needs a name: use --vector NAME=COLUMN")
+            metric = METRICS[self._distance if dimension else "Dot"]
+            vectors.append({"name": name, "kind": kind, "dimension": dimension, "metric": metric})
+        return Settings({"vectors": vectors})
+
+    def batches(self, size, position=0, cursor=None):
+        first_id = 0
+        for file in self._files:
+            if position < first_id + file.row_count:
+                yield from file_batches(file, first_id, size, max(0, position - first_id))
+            first_id += file.row_count

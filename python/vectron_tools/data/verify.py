@@ -1,0 +1,91 @@
+"""Compares a source with a collection."""
+
+import contextlib
+import itertools
+import sqlite3
+
+from vectron_tools.data.errors import TransferError, progress
+from vectron_tools.data.points import BadRow, Point
+
+_LINE_BREAKS = str.maketrans("\r\n", "  ")
+
+
+class VerificationFailed(TransferError):
+    def __init__(self, problem):
+        super().__init__(f"verification failed: {problem}")
+
+
+def _comparable(payload):
+    """Ignores the whitespace that JSONL cannot preserve, and equates {} with no payload."""
+    return payload.translate(_LINE_BREAKS).strip() or "{}"
+
+
+def _difference(expected, stored):
+    if stored is None:
+        return "is missing from the collection"
+    if expected.vectors != stored.vectors:
+        return "has different vectors in the collection"
+    if expected.payload != stored.payload:
+        if _comparable(expected.payload) != _comparable(stored.payload):
+            return "has a different payload in the collection"
+    return None
+
+
+def _expected_points(batches, skipped_positions):
+    """Yields each batch with its points by id, as (index, point), omitting skipped rows."""
+    skipped = next(skipped_positions, None)
+    for batch in batches:
+        expected = {}
+        for index, row in enumerate(batch.rows):
+            if batch.position + index == skipped:
+                skipped = next(skipped_positions, None)
+            elif type(row) is BadRow:
+                raise VerificationFailed(f"{batch.locate(index)}: {row.reason}")
+            elif type(row) is Point:
+                expected[row.id] = index, row
+        yield batch, expected
+
+
+def verify_points(source, collection, batch_size, skipped_positions=()):
+    """Checks that the collection has exactly the last row of each id, or raises.
+
+    `skipped_positions` are the rows to ignore, in ascending order. Returns the number of points
+    that were compared.
+    """
+    compared_count, has_differences = 0, False
+    # A row that differs is correct if a later row replaced it, so differences are kept until the
+    # end. An unnamed SQLite database spills them to a temporary file.
+    with (
+        contextlib.closing(sqlite3.connect("")) as differences,
+        progress(f"verifying {collection.name}", source.row_count) as bar,
+    ):
+        differences.execute("CREATE TABLE rows (id TEXT PRIMARY KEY, problem TEXT)")
+        batches = source.batches(batch_size)
+        for batch, expected in _expected_points(batches, iter(skipped_positions)):
+            stored = collection.get(expected) if expected else {}
+            for point_id, (index, point) in expected.items():
+                if difference := _difference(point, stored.get(point_id)):
+                    entry = repr(point_id), f"{batch.locate(index)}: id {point_id} {difference}"
+                    differences.execute("REPLACE INTO rows VALUES (?, ?)", entry)
+                    has_differences = True
+                elif has_differences:
+                    differences.execute("DELETE FROM rows WHERE id = ?", (repr(point_id),))
+            compared_count += len(expected)
+            bar.update(len(batch.rows))
+        (count,) = differences.execute("SELECT count(*) FROM rows").fetchone()
+        if count:
+            first = differences.execute("SELECT problem FROM rows ORDER BY rowid LIMIT 5")
+            lines = "".join(f"\n  {problem}" for (problem,) in first)
+            raise VerificationFailed(f"{count} of {compared_count} points differ:{lines}")
+    return compared_count
+
+
+def verify_count(collection, expected_count):
+    if (count := collection.count()) != expected_count:
+        raise VerificationFailed(f"the collection has {count} points instead of {expected_count}")
+
+
+def verify_id_sets(source, collection):
+    for name, ids in source.id_sets():
+        if any(a != b for a, b in itertools.zip_longest(ids, collection.read_id_set(name))):
+            raise VerificationFailed(f"the id set {name} differs")

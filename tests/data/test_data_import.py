@@ -1,0 +1,335 @@
+"""Imports of files from other producers, with bad rows, faults and credentials."""
+
+import datetime
+import decimal
+import itertools
+import json
+import threading
+import tracemalloc
+import uuid
+
+import grpc
+import numpy as np
+import pyarrow as pa
+import pyarrow.parquet as pq
+import pytest
+from data_support import grpc_proxy, hold_after, rest, rest_proxy, stored_points, write_jsonl
+from google.rpc import error_details_pb2, status_pb2
+from grpc_status import rpc_status
+
+from vectron_tools.bench import data_import
+
+
+def numbered_rows(count):
+    return [{"id": n, "vector": [n, 1], "payload": {"n": n}} for n in range(count)]
+
+
+def by_id(rows):
+    return {row["id"]: {"vector": row["vector"], "payload": row["payload"]} for row in rows}
+
+
+def skipped_rows(path):
+    return {entry["row"]: entry for entry in map(json.loads, path.read_text().splitlines())}
+
+
+def test_parquet_columns_are_mapped(tool, shared_server):
+    keys = [uuid.UUID(int=1), uuid.UUID(int=2)]
+    columns = {
+        "key": pa.array([key.bytes for key in keys], pa.binary(16)),
+        "emb": pa.array([[1, 2, 3], [4, 5, 6]], pa.list_(pa.float64(), 3)),
+        "terms": [{"indices": [9, 2], "values": [0.5, 2.0]}, None],
+        "late": [None, [[1.0, 0.0], [0.0, 1.0]]],
+        "title": pa.array(["a", None]).dictionary_encode(),
+        "price": [decimal.Decimal("1.25"), decimal.Decimal("3.00")],
+        "at": pa.array([datetime.datetime(2024, 3, 1, 9)] * 2, pa.timestamp("ns", "UTC")),
+        "place": [{"lat": 1.5, "lon": float("nan")}] * 2,
+        "tags": pa.array([[("k", 1)], []], pa.map_(pa.string(), pa.int8())),
+        "secret": [1, 2],
+    }
+    pq.write_table(pa.table(columns), "in.parquet")
+    flags = "--id key --vector text=emb --vector terms --vector late --exclude secret"
+    tool.ok("import", "mapped", "in.parquet", *flags.split(), "--distance", "Dot", "--shards", 2)
+
+    params = rest(shared_server, "GET", "/collections/mapped")["config"]["params"]
+    assert {name: (v["size"], v["distance"]) for name, v in params["vectors"].items()} == {
+        "text": (3, "Dot"),
+        "late": (2, "Dot"),
+    }
+    assert list(params["sparse_vectors"]) == ["terms"] and params["shard_number"] == 2
+    common = {"at": "2024-03-01T09:00:00Z", "place": {"lat": 1.5, "lon": None}}
+    assert stored_points(shared_server, "mapped") == {
+        str(keys[0]): {
+            "vector": {"text": [1, 2, 3], "terms": {"indices": [2, 9], "values": [2, 0.5]}},
+            "payload": {"title": "a", "price": 1.25, "tags": {"k": 1}} | common,
+        },
+        str(keys[1]): {
+            "vector": {"text": [4, 5, 6], "late": [[1, 0], [0, 1]]},
+            "payload": {"title": None, "price": 3, "tags": {}} | common,
+        },
+    }
+
+
+def test_row_numbers_continue_across_files(tool, shared_server, tmp_path):
+    (tmp_path / "in").mkdir()
+    pq.write_table(pa.table({"e": [[1.0, 1.0], [2.0, 1.0]]}), "in/a.parquet")
+    np.save("in/b.npy", np.asfortranarray([[3, 1], [4, 1]], ">f2"))
+    write_jsonl(tmp_path / "in/c.jsonl", [{"vector": [5, 1]}])
+    tool.ok("import", "numbered", "in")
+    expected = {n: {"vector": [n + 1, 1], "payload": {}} for n in range(5)}
+    assert stored_points(shared_server, "numbered") == expected
+    assert "--append" in tool.fails("import", "numbered", "in")
+
+
+def test_numpy_with_ids_and_payloads(tool, shared_server, tmp_path):
+    np.save("v.npy", np.array([[1, 2], [3, 4]], np.uint8))
+    key = uuid.UUID(int=0xABC)
+    rows = [{"sku": key.hex.upper(), "color": "red"}, {"sku": 9}]
+    write_jsonl(tmp_path / "rows.jsonl", rows)
+    tool.ok("import", "matrix", "v.npy", "--payloads", "rows.jsonl", "--id", "sku")
+    assert stored_points(shared_server, "matrix") == {
+        str(key): {"vector": [1, 2], "payload": {"color": "red"}},
+        9: {"vector": [3, 4], "payload": {}},
+    }
+    write_jsonl(tmp_path / "rows.jsonl", rows[:1])
+    assert "has 2 rows" in tool.fails("import", "short", "v.npy", "--payloads", "rows.jsonl")
+
+
+@pytest.mark.parametrize(
+    ("arguments", "message"),
+    [
+        ("two.parquet", "several columns could be vectors (a, b)"),
+        ("two.parquet --vector c", "no column 'c'. Its columns are: a, b, s"),
+        ("two.parquet --vector s", "the column 's' has the type string"),
+        ("text.parquet", "text.parquet is not a readable Parquet file"),
+        ("text.npy", "text.npy is not a readable .npy file"),
+        ("text.jsonl", "text.jsonl, row 1: "),
+        ("pickle.npy", "pickle.npy is not a readable .npy file"),
+        ("absent.jsonl", "No such file"),
+        ("text.csv", "expected a .parquet, .jsonl or .npy file"),
+    ],
+)
+def test_unusable_input_creates_nothing(tool, shared_server, tmp_path, arguments, message):
+    pq.write_table(pa.table({"a": [[1.0]], "b": [[1.0]], "s": ["x"]}), "two.parquet")
+    np.save("pickle.npy", np.array([[{}]]))
+    for suffix in ("parquet", "npy", "jsonl", "csv"):
+        (tmp_path / f"text.{suffix}").write_text("plain text")
+    assert message in tool.fails("import", "unusable", *arguments.split())
+    assert shared_server.http("GET", "/collections/unusable")[0] == 404
+
+
+def test_bad_rows_stop_the_import_or_are_logged(tool, shared_server, tmp_path):
+    rows = numbered_rows(40)
+    bad = {
+        13: ({"id": 100, "vector": [1, 2, 3]}, "dimension"),
+        14: ('{"id": 101, "vector": [1,', "truncated"),
+        21: ({"id": -1, "vector": [1, 2]}, "the id is -1"),
+        22: ({"vector": [1, 2]}, "'id' is missing"),
+        30: ({"id": 102, "vector": [1, "2"]}, "Expected `float`"),
+        31: ({"id": 103, "vector": [1e39, 1]}, "finite"),
+        32: ({"id": 104, "vector": [1, 2], "payload": [1]}, "object"),
+        33: ({"id": 105, "vector": {"s": {"indices": [1], "values": []}}}, "1 indices"),
+    }
+    lines = [bad[row][0] if row in bad else rows.pop(0) for row in range(1, 49)]
+    write_jsonl(tmp_path / "in.jsonl", [*lines, ""])
+    arguments = ["import", "bad", "in.jsonl", "--batch-size", 10]
+    message = tool.fails(*arguments)
+    assert "in.jsonl, row 13: " in message and "dimension" in message
+
+    summary = tool.ok(*arguments, "--skip-bad-rows")
+    assert (summary["resumed_at"], summary["written"], summary["skipped"]) == (10, 40, len(bad))
+    logged = skipped_rows(tmp_path / "bad.skipped.log")
+    assert list(logged) == list(bad)
+    for row, (_, reason) in bad.items():
+        assert logged[row]["file"] == "in.jsonl" and reason in logged[row]["reason"]
+    assert stored_points(shared_server, "bad") == by_id(numbered_rows(40))
+
+
+def test_bad_parquet_rows(tool, shared_server, tmp_path):
+    vectors = [[1.0, 2.0], [1.0, 2.0], [], [1.0, None], [1.0], [3.0, 4.0]]
+    table = pa.table({"id": [0, None, 2, 3, 4, 5], "v": vectors})
+    pq.write_table(table, "in.parquet", row_group_size=4)
+    tool.ok("import", "bad_parquet", "in.parquet", "--skip-bad-rows")
+    assert list(skipped_rows(tmp_path / "bad_parquet.skipped.log")) == [2, 3, 4, 5]
+    assert list(stored_points(shared_server, "bad_parquet")) == [0, 5]
+
+
+def test_modified_input_needs_restart(tool, shared_server, tmp_path):
+    write_jsonl(tmp_path / "in.jsonl", [*numbered_rows(3), "oops"])
+    tool.fails("import", "fixed", "in.jsonl", "--batch-size", 1)
+    write_jsonl(tmp_path / "in.jsonl", numbered_rows(5))
+    assert "--restart" in tool.fails("import", "fixed", "in.jsonl")
+    assert tool.ok("import", "fixed", "in.jsonl", "--restart")["written"] == 5
+
+
+def test_checkpoint_is_void_after_the_collection_is_recreated(tool, shared_server, tmp_path):
+    write_jsonl(tmp_path / "in.jsonl", [*numbered_rows(3), "oops"])
+    tool.fails("import", "again", "in.jsonl", "--batch-size", 1)
+    rest(shared_server, "DELETE", "/collections/again")
+    rest(shared_server, "PUT", "/collections/again", {"vectors": {"size": 2, "distance": "Dot"}})
+    assert "different collection" in tool.fails("import", "again", "in.jsonl", "--skip-bad-rows")
+
+
+@pytest.mark.parametrize("suffix", ["parquet", "npy"])
+def test_killed_import_resumes(tool, shared_server, tmp_path, suffix):
+    matrix = np.column_stack([np.arange(1000), np.ones(1000)])
+    matrix[[5, 900], 1] = np.inf
+    np.save("in.npy", matrix)
+    pq.write_table(pa.table({"v": matrix.tolist()}), "in.parquet", row_group_size=30)
+    name = f"killed_{suffix}"
+    arguments = ["import", name, f"in.{suffix}", "--batch-size", 50, "--skip-bad-rows"]
+    checkpoint = tmp_path / f"{name}.checkpoint"
+
+    def has_progress():
+        return checkpoint.exists() and json.loads(checkpoint.read_text())["position"] > 0
+
+    with grpc_proxy(shared_server.grpc_address, hold_after("StoreVector", 18)) as address:
+        tool.kill_when(has_progress, *arguments, "--grpc", address, "--parallel", 1)
+    assert 0 < len(stored_points(shared_server, name)) < 900
+    with open(tmp_path / f"{name}.skipped.log", "a") as log:
+        log.write('{"torn')
+
+    summary = tool.ok(*arguments)
+    assert summary["resumed_at"] > 0 and (summary["written"], summary["skipped"]) == (998, 2)
+    assert list(skipped_rows(tmp_path / f"{name}.skipped.log")) == [6, 901]
+    expected = {n: {"vector": [n, 1], "payload": {}} for n in range(1000) if n not in (5, 900)}
+    assert stored_points(shared_server, name) == expected
+    assert not checkpoint.exists()
+
+
+def abort(context, code, reason):
+    status = status_pb2.Status(code=code.value[0], message=reason)
+    status.details.add().Pack(error_details_pb2.ErrorInfo(reason=reason, domain="vectron"))
+    context.abort_with_status(rpc_status.to_status(status))
+
+
+def test_transient_errors_are_retried(tool, shared_server, tmp_path):
+    write_jsonl(tmp_path / "in.jsonl", numbered_rows(20))
+    errors = [
+        (grpc.StatusCode.DEADLINE_EXCEEDED, "OUTCOME_UNKNOWN"),
+        (grpc.StatusCode.UNAVAILABLE, "UNAVAILABLE"),
+        (grpc.StatusCode.RESOURCE_EXHAUSTED, "OVERLOADED"),
+    ]
+    remaining = {method: list(errors) for method in ("CreateCollection", "StoreVector")}
+    remaining["StoreVector"].insert(0, (grpc.StatusCode.FAILED_PRECONDITION, "OUTCOME_FORGOTTEN"))
+
+    def fail_at_first(method, context, forward):
+        if not remaining.get(method):
+            return forward()
+        code, reason = remaining[method].pop()
+        if reason == "OUTCOME_UNKNOWN":
+            forward()
+        abort(context, code, reason)
+
+    with grpc_proxy(shared_server.grpc_address, fail_at_first) as address:
+        tool.ok("import", "retried", "in.jsonl", "--grpc", address)
+    assert not any(remaining.values())
+    assert stored_points(shared_server, "retried") == by_id(numbered_rows(20))
+
+
+def test_full_disk_is_not_a_bad_row(tool, shared_server, tmp_path):
+    write_jsonl(tmp_path / "in.jsonl", numbered_rows(4))
+
+    def disk_full(method, context, forward):
+        if method == "StoreVector":
+            abort(context, grpc.StatusCode.RESOURCE_EXHAUSTED, "DISK_FULL")
+        return forward()
+
+    arguments = ["import", "full", "in.jsonl", "--skip-bad-rows"]
+    with grpc_proxy(shared_server.grpc_address, disk_full) as address:
+        assert "DISK_FULL" in tool.fails(*arguments, "--grpc", address)
+    assert tool.ok(*arguments)["written"] == 4
+
+
+def test_last_duplicate_wins_although_an_earlier_batch_is_slow(tool, shared_server, tmp_path):
+    write_jsonl(tmp_path / "in.jsonl", [{"id": 1, "vector": [n, 1]} for n in range(2)])
+    calls, overtaken = itertools.count(), threading.Event()
+
+    def delay_first(method, context, forward):
+        if method != "StoreVector":
+            return forward()
+        if next(calls) == 0:
+            overtaken.wait(0.3)
+        response = forward()
+        overtaken.set()
+        return response
+
+    with grpc_proxy(shared_server.grpc_address, delay_first) as address:
+        tool.ok("import", "twice", "in.jsonl", "--batch-size", 1, "--grpc", address)
+    assert stored_points(shared_server, "twice")[1]["vector"] == [1, 1]
+
+
+def test_verification_finds_lost_and_altered_points(tool, shared_server, tmp_path):
+    write_jsonl(tmp_path / "in.jsonl", numbered_rows(5))
+    path = "/collections/altered/points"
+
+    def tamper(method, context, forward):
+        response = forward()
+        if method == "StoreVector":
+            rest(shared_server, "POST", f"{path}/delete", {"points": [1]})
+            rest(shared_server, "PUT", f"{path}/vectors", {"points": [{"id": 2, "vector": [2, 2]}]})
+            rest(shared_server, "POST", f"{path}/payload", {"points": [3], "payload": {"n": 3.0}})
+        return response
+
+    with grpc_proxy(shared_server.grpc_address, tamper) as address:
+        message = tool.fails("import", "altered", "in.jsonl", "--grpc", address)
+    assert "3 of 5 points differ" in message
+    assert "row 2: id 1 is missing" in message
+    assert "row 3: id 2 has different vectors" in message
+    assert "row 4: id 3 has a different payload" in message
+
+
+def test_tls_and_api_key(tool, shared_server, tls, tmp_path, monkeypatch):
+    write_jsonl(tmp_path / "in.jsonl", numbered_rows(2))
+    (tmp_path / "key").write_text("secret\n")
+
+    def check_grpc(method, context, forward):
+        if dict(context.invocation_metadata()).get("api-key") != "secret":
+            context.abort(grpc.StatusCode.UNAUTHENTICATED, "wrong key")
+        return forward()
+
+    def check_rest(request, forward):
+        return forward() if request.headers["api-key"] == "secret" else (401, b"wrong key")
+
+    with (
+        grpc_proxy(shared_server.grpc_address, check_grpc, tls) as address,
+        rest_proxy(shared_server.http_url, check_rest, tls) as url,
+    ):
+        untrusted = ["--url", url, "--grpc", address]
+        flags = [*untrusted, "--ca-cert", tls.cert]
+        assert "UNAUTHENTICATED" in tool.fails("import", "secure", "in.jsonl", *flags)
+        tool.ok("import", "secure", "in.jsonl", *flags, "--api-key", "secret")
+        tool.ok("export", "secure", "a", *flags, "--api-key-file", "key")
+        monkeypatch.setenv("VECTRON_API_KEY", "secret")
+        tool.ok("export", "secure", "b", *flags)
+        assert "cannot use Vectron's gRPC API" in tool.fails("export", "secure", "c", *untrusted)
+
+
+def test_memory_does_not_grow_with_the_file(tool, shared_server):
+    """The file is one row group of 64 MiB. A proxy discards the writes, to keep the test quick."""
+    values = pa.array(np.random.default_rng(1).random(4096 * 4096, np.float32))
+    table = pa.table({"v": pa.FixedSizeListArray.from_arrays(values, 4096)})
+    pq.write_table(table, "in.parquet", compression="none", use_dictionary=False)
+    del values, table
+    arrow_bytes = []
+
+    def discard(method, context, forward):
+        arrow_bytes.append(pa.total_allocated_bytes())
+        return b"" if method == "StoreVector" else forward()
+
+    with grpc_proxy(shared_server.grpc_address, discard) as address:
+        flags = ["--grpc", address, "--no-verify", "--batch-size", 32]
+        tracemalloc.start()
+        try:
+            assert tool.ok("import", "large", "in.parquet", *flags)["written"] == 4096
+            python_bytes = tracemalloc.get_traced_memory()[1]
+        finally:
+            tracemalloc.stop()
+    assert max(python_bytes, *arrow_bytes) < 40 << 20
+
+
+def test_benchmark_loads_the_same_data_both_ways(binary, vectors, tmp_path):
+    out = tmp_path / "result.json"
+    flags = ["--binary", binary, "--rows", 200, "--rounds", 1, "--out", out]
+    data_import.main(list(map(str, [vectors.base, *flags])))
+    (only,) = json.loads(out.read_text())["rounds"]
+    assert only["import"] > 0 and only["ingest"] > 0
