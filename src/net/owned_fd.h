@@ -2,7 +2,6 @@
 
 #include <unistd.h>
 
-#include <memory>
 #include <utility>
 
 namespace vectron::net {
@@ -26,14 +25,6 @@ class OwnedFd {
 
  private:
   int fd_ = -1;
-};
-
-// An accepted client connection. It counts toward the connection limit until it is destroyed.
-struct AdmittedSocket {
-  // Releases the connection slot when its last copy is destroyed. Declared before `fd` so that the
-  // socket is closed first.
-  std::shared_ptr<void> slot;
-  OwnedFd fd;
 };
 
 }  // namespace vectron::net

@@ -29,7 +29,6 @@ vectron_library(vectron_api_rest
     group_routes.cc
     http/connection.cc
     http/cors.cc
-    http/loop.cc
     http/media_type.cc
     http/response.cc
     http/server.cc
@@ -46,12 +45,8 @@ vectron_library(vectron_api_rest
     write_routes.cc
     "${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"
   DEPS vectron_gateway
-  PRIVATE_DEPS Boost::headers)
+  PRIVATE_DEPS vectron_net Boost::headers)
 target_compile_definitions(vectron_api_rest PRIVATE VECTRON_VERSION="${PROJECT_VERSION}")
-if(VECTRON_SANITIZE MATCHES thread AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  # ThreadSanitizer does not model Asio's memory fences, but it does see the locks next to them.
-  target_compile_options(vectron_api_rest PRIVATE -Wno-tsan)
-endif()
 
 vectron_test(rest_test
   SOURCES
@@ -70,7 +65,7 @@ vectron_test(rest_test
     rest_api_test.cc
     settings_routes_test.cc
     write_routes_test.cc
-  DEPS vectron_api_rest)
+  DEPS vectron_api_rest OpenSSL::SSL)
 if(VECTRON_BUILD_TESTS)
   target_compile_definitions(rest_test PRIVATE VECTRON_VERSION="${PROJECT_VERSION}")
 endif()

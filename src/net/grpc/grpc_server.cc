@@ -8,12 +8,17 @@
 
 #include "base/logging.h"
 #include "base/thread.h"
-#include "net/grpc/connection_acceptor.h"
-#include "net/grpc/server_loop.h"
-#include "net/grpc/urgency.h"
+#include "net/event_loop.h"
+#include "net/grpc/call_dispatcher.h"
+#include "net/grpc/http2_connection.h"
+#include "net/listener.h"
 
 namespace vectron::net {
 namespace {
+
+// How long an idle client has to close its connection during shutdown.
+constexpr std::chrono::seconds kClientCloseTimeout{1};
+constexpr size_t kRefusedConnectionsMax = 256;
 
 // By default protobuf logs parse errors, such as invalid UTF-8, to stderr. Clients could use that
 // to flood the log.
@@ -62,59 +67,80 @@ void GrpcServer::AddMethods(const Service& service, Methods* methods) {
 }
 
 Status GrpcServer::Build(const GrpcServerOptions& options) {
-  ConnectionAcceptorOptions listening;
-  listening.listen = options.listen;
-  listening.connections_max = options.connections_max;
-  listening.unacknowledged_max = options.keepalive_timeout;
-  listening.defer_accept = !options.urgent_services.empty();
-  listening.on_refused = options.on_connection_refused;
-  VECTRON_ASSIGN_OR_RETURN(acceptor_, ConnectionAcceptor::Listen(std::move(listening)));
-  ServerLoop::Environment environment{
-      .methods = &methods_,
-      .decode_pool = &decode_pool_,
-      .calls = &calls_,
-      .connections = {.session = {.message_bytes_max = options.message_bytes_max,
-                                  .streams_max = options.streams_per_connection_max,
-                                  .received_bytes_max = options.received_bytes_max},
-                      .keepalive_interval = options.keepalive_interval,
-                      .keepalive_timeout = options.keepalive_timeout,
-                      .handshake_timeout = options.handshake_timeout,
-                      .idle_timeout = options.idle_timeout,
-                      .request_timeout = options.request_timeout}};
   const int thread_count = options.thread_count > 0 ? options.thread_count : DefaultThreadCount();
   for (int i = 0; i < thread_count; ++i) {
-    loops_.push_back(std::make_unique<ServerLoop>(fmt::format("grpc-{}", i), environment));
-    VECTRON_RETURN_IF_ERROR(loops_.back()->Start());
+    VECTRON_RETURN_IF_ERROR(AddLoop(fmt::format("grpc-{}", i), ThreadPriority::kNormal, &methods_));
   }
-  if (!options.urgent_services.empty()) {
-    environment.methods = &urgent_methods_;
-    loops_.push_back(
-        std::make_unique<ServerLoop>("grpc-urgent", environment, ThreadPriority::kLatencyCritical));
-    VECTRON_RETURN_IF_ERROR(loops_.back()->Start());
+  if (!urgent_methods_.empty()) {
+    VECTRON_RETURN_IF_ERROR(
+        AddLoop("grpc-urgent", ThreadPriority::kLatencyCritical, &urgent_methods_));
   }
+  const auto assign = [this, thread_count](bool is_urgent) {
+    if (is_urgent && !urgent_methods_.empty()) return dispatchers_.back().get();
+    return dispatchers_[next_loop_++ % static_cast<size_t>(thread_count)].get();
+  };
+  connection_options_ = std::make_unique<Http2ConnectionOptions>(
+      Http2ConnectionOptions{.session = {.message_bytes_max = options.message_bytes_max,
+                                         .streams_max = options.streams_per_connection_max,
+                                         .received_bytes_max = options.received_bytes_max},
+                             .keepalive_interval = options.keepalive_interval,
+                             .keepalive_timeout = options.keepalive_timeout,
+                             .handshake_timeout = options.handshake_timeout,
+                             .idle_timeout = options.idle_timeout,
+                             .request_timeout = options.request_timeout,
+                             .tls = options.tls,
+                             .calls = &calls_,
+                             .assign = assign});
   health_.SetServing(options.serving);
-  acceptor_->Start([this, thread_count](AdmittedSocket socket) {
-    const bool is_urgent = !urgent_methods_.empty() && IsUrgent(socket.fd.get());
-    const size_t next = next_loop_++ % static_cast<size_t>(thread_count);
-    loops_[is_urgent ? loops_.size() - 1 : next]->Add(std::move(socket));
-  });
+
+  VECTRON_ASSIGN_OR_RETURN(accept_loop_, EventLoop::Start({.name = "grpc-accept"}));
+  const ListenerOptions listening{.listen = options.listen,
+                                  .connections_max = options.connections_max,
+                                  .refused_connections_max = kRefusedConnectionsMax,
+                                  .unacknowledged_max = options.keepalive_timeout,
+                                  .on_refused = options.on_connection_refused};
+  const auto on_accept = [this](std::unique_ptr<Stream> stream, const Status& admission) {
+    std::make_shared<Http2Connection>(*connection_options_, accept_loop_.get(), std::move(stream))
+        ->Start(admission);
+  };
+  VECTRON_ASSIGN_OR_RETURN(listener_, Listener::Start(listening, accept_loop_.get(), on_accept));
   return OkStatus();
 }
 
-const std::string& GrpcServer::address() const { return acceptor_->address(); }
+Status GrpcServer::AddLoop(const std::string& name, ThreadPriority priority,
+                           const Methods* methods) {
+  VECTRON_ASSIGN_OR_RETURN(auto loop, EventLoop::Start({.name = name, .priority = priority}));
+  dispatchers_.push_back(std::make_unique<CallDispatcher>(loop.get(), methods, &decode_pool_));
+  loops_.push_back(std::move(loop));
+  return OkStatus();
+}
+
+const std::string& GrpcServer::address() const { return listener_->address(); }
 
 GrpcServer::~GrpcServer() { Shutdown(std::chrono::milliseconds(0)); }
 
 void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
-  if (acceptor_ == nullptr) return;
-  acceptor_->Stop();
+  if (listener_ == nullptr) return;
+  listener_->Stop();
+  // These connections have no calls yet. Afterwards, none can arrive on the other loops.
+  accept_loop_->ForEachConnection([](Connection& connection) { connection.Close(); });
   health_.Shutdown();
-  for (const auto& loop : loops_) loop->Drain();
+  for (const auto& loop : loops_) {
+    loop->ForEachConnection([](Connection& connection) { connection.Drain(); });
+  }
   if (!calls_.live.WaitNone(grace)) {
-    for (const auto& loop : loops_) loop->AbortCalls();
+    const grpc::Status cause(grpc::StatusCode::UNAVAILABLE, "the server is shutting down");
+    for (const auto& loop : loops_) {
+      loop->ForEachConnection([&](Connection& connection) {
+        static_cast<Http2Connection&>(connection).AbortCalls(cause);
+      });
+    }
     calls_.live.WaitNone();
   }
+  const TimePoint deadline = SystemClock().Now() + kClientCloseTimeout;
+  for (const auto& loop : loops_) loop->WaitForConnections(deadline);
   for (const auto& loop : loops_) loop->Stop();
+  accept_loop_->Stop();  // Last, see Stream::MoveTo.
   decode_pool_.Stop();
 }
 

@@ -13,11 +13,14 @@
 #include "net/grpc/reflection_service.h"
 #include "net/grpc/server_call.h"
 #include "net/grpc/service.h"
+#include "net/tls_context.h"
 
 namespace vectron::net {
 
-class ConnectionAcceptor;
-class ServerLoop;
+class CallDispatcher;
+class EventLoop;
+class Listener;
+struct Http2ConnectionOptions;
 
 struct GrpcServerOptions {
   std::string listen;  // HOST:PORT. Port 0 picks a free port.
@@ -43,19 +46,20 @@ struct GrpcServerOptions {
   // A peer that does not acknowledge a ping in time is disconnected, and its calls are cancelled.
   std::chrono::milliseconds keepalive_interval{30'000};
   std::chrono::milliseconds keepalive_timeout{10'000};
-  // A connection is closed if it does not finish the handshake in time, or has no calls for
-  // `idle_timeout`.
+  // A connection is closed if it does not finish the TLS and HTTP/2 handshakes in time, or has no
+  // calls for `idle_timeout`.
   std::chrono::milliseconds handshake_timeout{10'000};
   std::chrono::milliseconds idle_timeout{3'600'000};
   // A call is cancelled if its first message has not fully arrived after about this long.
   std::chrono::milliseconds request_timeout{120'000};
   // Initial status of the health service.
   bool serving = true;
+  std::shared_ptr<TlsContext> tls = nullptr;  // Null means plaintext.
 };
 
 // A gRPC server built on nghttp2 (docs/adr/0019). It includes the standard health service (one
 // status for "" and all services) and server reflection. A small number of event loop threads
-// (ServerLoop) serve all calls. Thread-safe.
+// serve all calls. Thread-safe.
 class GrpcServer {
  public:
   // Starts serving `services`, which must outlive the server. Returns UNAVAILABLE, with the address
@@ -80,10 +84,12 @@ class GrpcServer {
   void Shutdown(std::chrono::milliseconds grace);
 
  private:
+  using Methods = StringMap<const Service::MakeHandler*>;
+
   GrpcServer(const GrpcServerOptions& options, const std::vector<Service*>& services);
 
   Status Build(const GrpcServerOptions& options);
-  using Methods = StringMap<const Service::MakeHandler*>;
+  Status AddLoop(const std::string& name, ThreadPriority priority, const Methods* methods);
   static void AddMethods(const Service& service, Methods* methods);
 
   HealthService health_;
@@ -94,11 +100,14 @@ class GrpcServer {
   // Decodes and serves large requests so that they do not delay small ones.
   ThreadPool decode_pool_;
 
-  // Each member depends on the members declared above it.
+  std::unique_ptr<Http2ConnectionOptions> connection_options_;
+  // Accepts connections and runs their handshakes.
+  std::unique_ptr<EventLoop> accept_loop_;
   // The last loop serves urgent clients if there are urgent services.
-  std::vector<std::unique_ptr<ServerLoop>> loops_;
-  std::unique_ptr<ConnectionAcceptor> acceptor_;
-  size_t next_loop_ = 0;  // Accessed only by the acceptor thread.
+  std::vector<std::unique_ptr<EventLoop>> loops_;
+  std::vector<std::unique_ptr<CallDispatcher>> dispatchers_;  // One per loop.
+  std::unique_ptr<Listener> listener_;
+  size_t next_loop_ = 0;  // Accessed only by the accept loop.
 };
 
 }  // namespace vectron::net

@@ -15,6 +15,10 @@ namespace vectron::net {
 // Request header that carries the cluster id of the calling node.
 inline constexpr std::string_view kClusterHeader = "vectron-cluster";
 
+// An experimental HTTP/2 setting, which other servers ignore. A client includes it in its first
+// SETTINGS frame if its requests are cheap and must not queue behind those of other clients.
+inline constexpr int32_t kUrgentSetting = 0xf056;
+
 inline constexpr uint32_t kFrameBytesMax = 64 << 10;
 inline constexpr uint32_t kHeaderListBytesMax = 16 << 10;
 

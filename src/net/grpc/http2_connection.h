@@ -1,20 +1,20 @@
 #pragma once
 
+#include <atomic>
 #include <cstdint>
+#include <functional>
 #include <memory>
-#include <span>
+#include <optional>
 #include <string>
 #include <string_view>
 
 #include "base/clock.h"
-#include "base/mutex.h"
-#include "net/grpc/frame_sender.h"
+#include "net/grpc/call_dispatcher.h"
 #include "net/grpc/http2_session.h"
-#include "net/owned_fd.h"
+#include "net/grpc/http2_transport.h"
+#include "net/grpc/server_call.h"
 
 namespace vectron::net {
-
-class ServerLoop;
 
 struct Http2ConnectionOptions {
   Http2Session::Options session;
@@ -23,81 +23,73 @@ struct Http2ConnectionOptions {
   std::chrono::milliseconds handshake_timeout{0};
   std::chrono::milliseconds idle_timeout{0};
   std::chrono::milliseconds request_timeout{0};
+  std::shared_ptr<TlsContext> tls;
+  ServerCall::Shared* calls = nullptr;
+  // Picks the loop for a connection that has finished its handshake.
+  std::function<CallDispatcher*(bool is_urgent)> assign;
 };
 
-// The server side of one client connection: a socket and its Http2Session.
+// The server side of one client connection.
 //
-// The loop thread does all receiving. Responses are written by the thread that produces them, so
-// they do not wait for the loop. Writes made on the loop thread are batched and flushed after the
-// loop has dispatched its events. If the socket is full, the loop resumes sending when it becomes
-// writable.
-class Http2Connection : public std::enable_shared_from_this<Http2Connection> {
+// It starts on the accept loop, which runs the TLS handshake and receives the client's SETTINGS. It
+// then moves to the loop that serves its calls. Handshakes therefore never delay calls, and a busy
+// loop cannot delay the handshake of an urgent client. Loop thread only, except where noted.
+class Http2Connection final : public Http2Transport {
  public:
-  // `options`, `loop` and `received_bytes` (shared by all connections) must outlive the connection.
-  Http2Connection(const Http2ConnectionOptions& options, ServerLoop* loop, AdmittedSocket socket,
-                  std::atomic<size_t>* received_bytes);
+  // `options` and `loop` must outlive the connection.
+  Http2Connection(const Http2ConnectionOptions& options, EventLoop* loop,
+                  std::unique_ptr<Stream> stream);
 
-  int fd() const { return socket_.fd.get(); }
-
-  // Loop thread only. If a method returns false, the caller must Close the connection.
-
-  // `events` are epoll events. `buffer` is scratch space for received data.
-  bool OnReady(uint32_t events, std::span<char> buffer);
-  bool OnTick(TimePoint now);
-  // Flushes the writes that were made on the loop thread.
-  bool FlushDeferred();
-  // Stops accepting calls. The connection ends soon after its in-flight calls finish.
-  void Drain();
+  // If `admission` is an error, the connection stays on the accept loop, fails its first calls with
+  // that error, and closes.
+  void Start(const Status& admission);
+  void Drain() override;
   void AbortCalls(const grpc::Status& status);
-  void Close();
-  // True while the connection is in the loop's flush queue. Accessed only by the loop.
-  bool needs_flush = false;
 
-  // Called by ServerCall, from any thread.
+  // Used by ServerCall -----------------------------------------------------
 
-  void Read(Http2Stream* stream, std::string* message);
-  void Write(Http2Stream* stream, std::string message);
-  void Finish(Http2Stream* stream, const grpc::Status& status);
-  void WriteAndFinish(Http2Stream* stream, std::string message);
+  using Http2Transport::loop;  // Thread-safe once there are calls.
+  // Runs `act` on the session, and then schedules the resulting events and output.
+  template <typename Act>
+  void WithSession(Act&& act) {
+    act(session_);
+    DispatchEvents();
+    ScheduleFlush();
+  }
+  // Thread-safe.
+  void OnCallDestroyed() { live_call_count_.fetch_sub(1, std::memory_order_relaxed); }
 
  private:
-  // Runs `act` on the session under the lock, flushes the output (deferred if on the loop thread),
-  // and then dispatches the resulting events.
-  template <typename Act>
-  void WithSession(Act&& act);
-  // Sends until nothing is left or the socket is full.
-  void Flush() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Updates the epoll events that the loop waits for on this socket.
-  void UpdateInterest(bool writable) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool IsFinished() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool Lingers();
-  bool Receive(std::span<char> buffer);
-  // Sends an HTTP/1.1 error response to a client that does not use HTTP/2.
-  void SendHttp1Error();
-  // Called when the session has ended. Shuts down the write side and waits briefly for the client
-  // to close, because closing a socket with unread data would discard what was already sent.
-  bool Linger();
+  void OnReceived(std::string_view bytes) override;
+  void TakeOutput(size_t bytes_max, std::string* out) override;
+  void OnFlushed(bool is_idle) override;
+  bool IsCongested() const override { return session_.IsCongested(); }
+  void OnTick(TimePoint now) override;
+  void OnMoved() override;
+  void OnClosed(std::string_view cause) override;
+
+  Http2Stream* Accept(int32_t id, CallHead head);
+  void Receive(std::string_view bytes);
+  void DispatchEvents();
+  // Pings a silent client. Returns false if it did not respond in time.
+  bool CheckKeepalive(TimePoint now);
 
   const Http2ConnectionOptions& options_;
-  ServerLoop& loop_;
-  const AdmittedSocket socket_;
-
-  Mutex mutex_;
-  Http2Session session_ ABSL_GUARDED_BY(mutex_);
-  FrameSender sender_ ABSL_GUARDED_BY(mutex_);
-  bool wants_write_ ABSL_GUARDED_BY(mutex_) = false;
-  bool wants_read_ ABSL_GUARDED_BY(mutex_) = true;
-  bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
-  bool lingers_ ABSL_GUARDED_BY(mutex_) = false;
-
-  // Accessed only by the loop thread.
+  const std::string peer_address_;
   const TimePoint opened_at_;
-  bool received_data_ = false;  // Data has arrived since the last tick.
+  // Calls whose handlers still exist, including those that the client has reset.
+  std::atomic<int> live_call_count_{0};
+
+  Http2Session session_;
+  CallDispatcher* dispatcher_ = nullptr;  // Null during the handshake.
+  std::string early_input_;               // What followed the SETTINGS frame on the accept loop.
+  bool is_refused_ = false;
+  bool sends_http1_error_ = false;
   TimePoint last_received_at_;  // Time of the last tick that saw new data.
   TimePoint pinged_at_;
   bool ping_outstanding_ = false;  // A ping was sent after data last arrived.
   TimePoint idle_since_;
-  TimePoint linger_until_;
+  std::optional<TimePoint> linger_until_;  // Set once the session has ended.
 };
 
 }  // namespace vectron::net

@@ -58,7 +58,7 @@ struct Http2Session::Callbacks {
   }
   static int OnFrame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
     const nghttp2_frame_hd& head = frame->hd;
-    if (head.type == NGHTTP2_SETTINGS) Of(self).settings_received_ = true;
+    if (head.type == NGHTTP2_SETTINGS) Of(self).OnSettings(frame->settings);
     if (head.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
       Of(self).OnRequestHeaders(head.stream_id);
     }
@@ -141,6 +141,7 @@ bool Http2Session::Receive(std::string_view bytes) {
       http_.get(), reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
   if (taken >= 0) {
     preface_bytes_ = std::min<size_t>(preface_bytes_ + bytes.size(), NGHTTP2_CLIENT_MAGIC_LEN);
+    if (refusal_sent_) GoAway();
     return true;
   }
   if (taken == NGHTTP2_ERR_BAD_CLIENT_MAGIC) return false;
@@ -166,6 +167,13 @@ bool Http2Session::IsCongested() const {
 
 // Requests -------------------------------------------------------------------
 
+void Http2Session::OnSettings(const nghttp2_settings& settings) {
+  settings_received_ = true;
+  for (size_t i = 0; i < settings.niv; ++i) {
+    if (settings.iv[i].settings_id == kUrgentSetting) is_urgent_ = true;
+  }
+}
+
 void Http2Session::OnHeader(std::string_view name, std::string_view value) {
   // Header list size as defined by RFC 9113.
   head_.bytes += name.size() + value.size() + 32;
@@ -176,6 +184,10 @@ void Http2Session::OnHeader(std::string_view name, std::string_view value) {
     head_.verb = value;
   } else if (name == kClusterHeader) {
     head_.cluster_id = value;
+  } else if (name == "api-key") {
+    head_.api_key = value;
+  } else if (name == "authorization") {
+    head_.authorization = value;
   } else if (name == "content-type") {
     head_.content_type = value;
   } else if (name == "grpc-timeout") {
@@ -186,6 +198,10 @@ void Http2Session::OnHeader(std::string_view name, std::string_view value) {
 void Http2Session::OnRequestHeaders(int32_t id) {
   constexpr std::string_view kContentType = "application/grpc";
   if (goaway_sent_) return RefuseStream(id);
+  if (refusal_.has_value()) {
+    refusal_sent_ = true;
+    return SubmitStatus(id, *refusal_, /*is_trailer=*/false);
+  }
   if (head_.bytes > kHeaderListBytesMax) return RejectWithHttpStatus(id, "431");
   if (head_.verb != "POST") return RejectWithHttpStatus(id, "405");
   const std::string_view type = head_.content_type;
@@ -207,7 +223,8 @@ void Http2Session::OnRequestHeaders(int32_t id) {
         false);
   }
   Http2Stream* const stream =
-      accept_(id, {std::move(head_.path), timeout, std::move(head_.cluster_id)});
+      accept_(id, {std::move(head_.path), timeout, std::move(head_.cluster_id),
+                   std::move(head_.api_key), std::move(head_.authorization)});
   if (stream == nullptr) return RefuseStream(id);
   if (timeout.has_value()) stream->deadline_ = stream->opened_at_ + *timeout;
   streams_.insert(stream);
@@ -518,9 +535,11 @@ void Http2Session::Ping() {
 
 void Http2Session::GoAway() {
   if (http_ == nullptr || std::exchange(goaway_sent_, true)) return;
+  const std::string reason = refusal_.has_value() ? refusal_->error_message() : "";
   nghttp2_submit_goaway(http_.get(), NGHTTP2_FLAG_NONE,
-                        nghttp2_session_get_last_proc_stream_id(http_.get()), NGHTTP2_NO_ERROR,
-                        nullptr, 0);
+                        nghttp2_session_get_last_proc_stream_id(http_.get()),
+                        refusal_.has_value() ? NGHTTP2_ENHANCE_YOUR_CALM : NGHTTP2_NO_ERROR,
+                        reinterpret_cast<const uint8_t*>(reason.data()), reason.size());
 }
 
 void Http2Session::Close() {

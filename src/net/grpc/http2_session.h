@@ -29,6 +29,10 @@ struct CallHead {
   // The client's timeout, or nullopt if it has none.
   std::optional<Duration> timeout;
   std::string cluster_id = {};  // Set if the caller is a cluster node.
+  // The values of the `api-key` and `authorization` metadata. Empty if absent.
+  std::string api_key = {};
+  std::string authorization = {};
+  std::string_view peer_address = {};  // IP:PORT or [V6]:PORT. Valid for as long as the call.
 };
 
 // Per-call stream state: buffered request data and unsent response data. Owned by its ServerCall
@@ -97,8 +101,8 @@ using CallEvents = absl::InlinedVector<CallEvent, 4>;
 
 // The server side of an HTTP/2 connection that carries gRPC calls. It does no I/O: the owner passes
 // bytes in and takes bytes out. nghttp2 implements HTTP/2, and this class adds the gRPC layer.
-// Notifications for calls are collected as events, which the owner dispatches after it has released
-// its lock. Not thread-safe.
+// Notifications for calls are collected as events, which the owner dispatches later. Not
+// thread-safe.
 class Http2Session {
  public:
   struct Options {
@@ -151,11 +155,16 @@ class Http2Session {
   void Ping();
   // Sends GOAWAY and stops accepting calls. The session ends when its in-flight calls finish.
   void GoAway();
+  // Makes the first requests fail with `status`, followed by GOAWAY. After a bare GOAWAY, gRPC
+  // clients would reconnect in a loop until the call's deadline and never learn the reason.
+  void Refuse(grpc::Status status) { refusal_ = std::move(status); }
   // Called when the connection is gone. Detaches all streams.
   void Close();
 
   // Returns true once the client's SETTINGS frame has arrived.
   bool settings_received() const { return settings_received_; }
+  // Returns true if the client sent kUrgentSetting.
+  bool is_urgent() const { return is_urgent_; }
   size_t call_count() const { return streams_.size(); }
 
  private:
@@ -166,10 +175,13 @@ class Http2Session {
     std::string verb;
     std::string content_type;
     std::string cluster_id;
+    std::string api_key;
+    std::string authorization;
     std::optional<std::string> timeout;
     size_t bytes = 0;
   };
 
+  void OnSettings(const nghttp2_settings& settings);
   void OnHeader(std::string_view name, std::string_view value);
   void OnRequestHeaders(int32_t id);
   void RejectWithHttpStatus(int32_t id, const char* http_status);
@@ -210,6 +222,9 @@ class Http2Session {
   size_t preface_bytes_ = 0;  // Bytes of the client preface received so far.
   bool may_send_preface_ = false;
   bool settings_received_ = false;
+  bool is_urgent_ = false;
+  std::optional<grpc::Status> refusal_;
+  bool refusal_sent_ = false;
   bool goaway_sent_ = false;
   bool is_failed_ = false;
   Head head_;

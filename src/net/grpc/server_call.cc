@@ -26,6 +26,8 @@ ServerCall::ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, 
       connection_(std::move(connection)),
       stream_(this, id, message_bytes_max) {}
 
+ServerCall::~ServerCall() { connection_->OnCallDestroyed(); }
+
 void ServerCall::Serve(std::shared_ptr<CallHandler> handler) {
   handler_ = std::move(handler);
   // Hold a reference during OnStart, which may finish the call.
@@ -37,18 +39,25 @@ void ServerCall::Serve(std::shared_ptr<CallHandler> handler) {
 void ServerCall::Read(std::string* message) {
   Ref();
   message_ = message;
-  connection_->Read(&stream_, message);
+  connection_->loop().Dispatch([this, message] {
+    connection_->WithSession([&](Http2Session& session) { session.Read(&stream_, message); });
+  });
 }
 
 void ServerCall::Write(std::string message) {
   Ref();
-  connection_->Write(&stream_, std::move(message));
+  connection_->loop().Dispatch([this, message = std::move(message)]() mutable {
+    connection_->WithSession(
+        [&](Http2Session& session) { session.Write(&stream_, std::move(message)); });
+  });
 }
 
 void ServerCall::Finish(const grpc::Status& status) {
   VECTRON_CHECK(!finished_.exchange(true));
-  connection_->Finish(&stream_, status);
-  Unref();
+  connection_->loop().Dispatch([this, status] {
+    connection_->WithSession([&](Http2Session& session) { session.Finish(&stream_, status); });
+    Unref();
+  });
 }
 
 void ServerCall::WriteAndFinish(std::string message) {
@@ -61,8 +70,11 @@ void ServerCall::WriteAndFinish(std::string message) {
   }
   response_bytes_ = bytes;
   VECTRON_CHECK(!finished_.exchange(true));
-  connection_->WriteAndFinish(&stream_, std::move(message));
-  Unref();
+  connection_->loop().Dispatch([this, message = std::move(message)]() mutable {
+    connection_->WithSession(
+        [&](Http2Session& session) { session.WriteAndFinish(&stream_, std::move(message)); });
+    Unref();
+  });
 }
 
 void ServerCall::DeliverRead(bool ok, bool may_run_inline) {

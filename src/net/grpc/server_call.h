@@ -124,6 +124,9 @@ class ServerCall {
   ServerCall(const ServerCall&) = delete;
   ServerCall& operator=(const ServerCall&) = delete;
 
+  // The request headers and the client's address. Available from OnStart, before any message is
+  // read.
+  const CallHead& head() const { return head_; }
   const std::string& method() const { return head_.method; }
   const std::string& cluster_id() const { return head_.cluster_id; }
   // Converts the client's timeout to a deadline on `clock`, or kNoDeadline if there is none. The
@@ -138,7 +141,7 @@ class ServerCall {
   // Finishes with OK, or with OVERLOADED if too much response data is still unread by clients.
   void WriteAndFinish(std::string message);
 
-  // Used by ServerLoop -----------------------------------------------------
+  // Used by CallDispatcher -------------------------------------------------
 
   // Attaches the handler and starts it.
   void Serve(std::shared_ptr<CallHandler> handler);
@@ -154,7 +157,7 @@ class ServerCall {
  private:
   ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, CallHead head,
              size_t message_bytes_max, Shared* shared);
-  ~ServerCall() = default;
+  ~ServerCall();
 
   void Ref() { ref_count_.fetch_add(1, std::memory_order_relaxed); }
   void Unref();
@@ -162,7 +165,7 @@ class ServerCall {
   Shared& shared_;
   const CallHead head_;
   const std::shared_ptr<Http2Connection> connection_;
-  Http2Stream stream_;  // Accessed under the connection's lock.
+  Http2Stream stream_;  // Accessed only by the connection's loop thread.
   std::shared_ptr<CallHandler> handler_;
   // Reference count: one per pending operation, one until the stream closes, and one until Finish.
   std::atomic<int> ref_count_{2};

@@ -1,14 +1,9 @@
 #include "api/rest/http/connection.h"
 
 #include <fmt/format.h>
-#include <sys/socket.h>
 
 #include <algorithm>
-#include <array>
-#include <boost/asio/error.hpp>
-#include <boost/asio/write.hpp>
-#include <boost/beast/http/read.hpp>
-#include <cerrno>
+#include <boost/beast/http/error.hpp>
 #include <cstring>
 #include <exception>
 #include <utility>
@@ -19,15 +14,14 @@
 namespace vectron::api::rest {
 namespace {
 
-namespace asio = boost::asio;
 namespace beast = boost::beast;
 namespace http = boost::beast::http;
 
+// Size of one header read, and so of the buffer of an idle connection.
+constexpr size_t kHeaderReadBytes = 4 << 10;
 // Maximum size of one body read.
 constexpr size_t kReadBytes = 64 << 10;
 constexpr size_t kTimerStepBytes = 1 << 20;
-// Interval between attempts to cancel an operation that has timed out.
-constexpr std::chrono::milliseconds kCancelInterval{10};
 // Responses up to this size are exempt from the limit on buffered responses. The connection limit
 // bounds their total, and health checks must not fail because the server is busy.
 constexpr size_t kSmallResponseBytes = 64 << 10;
@@ -42,11 +36,11 @@ std::string_view ToStd(beast::string_view s) { return {s.data(), s.size()}; }
 // The HttpExchange for one request on a connection.
 class ConnectionExchange final : public HttpExchange {
  public:
-  ConnectionExchange(HttpRequest request, std::shared_ptr<HttpLoop> loop, uint64_t connection,
-                     uint64_t number)
+  ConnectionExchange(HttpRequest request, std::shared_ptr<net::EventLoop> loop,
+                     std::weak_ptr<HttpConnection> connection, uint64_t number)
       : HttpExchange(std::move(request)),
         loop_(std::move(loop)),
-        connection_(connection),
+        connection_(std::move(connection)),
         number_(number) {}
 
   ~ConnectionExchange() override {
@@ -54,7 +48,7 @@ class ConnectionExchange final : public HttpExchange {
     Send(MakeErrorResponse(Internal("the request was dropped without a response"), 0));
   }
 
-  void Run(absl::AnyInvocable<void()> task) override { loop_->Run(std::move(task)); }
+  void Run(absl::AnyInvocable<void()> task) override { loop_->Dispatch(std::move(task)); }
 
   void Respond(HttpResponse response) override {
     if (responded_.exchange(true)) return;
@@ -63,95 +57,50 @@ class ConnectionExchange final : public HttpExchange {
 
  private:
   void Send(HttpResponse response) {
-    loop_->Run([loop = loop_.get(), connection = connection_, number = number_,
-                response = std::move(response)]() mutable {
-      // The raw pointer is valid because the loop itself runs this task.
-      if (HttpConnection* found = loop->Find(connection)) {
-        found->SendResponse(number, std::move(response));
-      }
-    });
+    loop_->Dispatch(
+        [connection = connection_, number = number_, response = std::move(response)]() mutable {
+          if (const auto open = connection.lock()) open->SendResponse(number, std::move(response));
+        });
   }
 
-  const std::shared_ptr<HttpLoop> loop_;
-  const uint64_t connection_;
+  const std::shared_ptr<net::EventLoop> loop_;
+  const std::weak_ptr<HttpConnection> connection_;
   const uint64_t number_;
   std::atomic<bool> responded_{false};
 };
 
 }  // namespace
 
-void HttpConnectionContext::OnConnectionDestroyed() {
-  if (connection_count.fetch_sub(1) != 1) return;
-  // Hold the lock so that a waiter cannot miss the notification between its check and its wait.
-  MutexLock lock(mutex);
-  all_closed.NotifyAll();
-}
-
-void HttpConnectionContext::WaitForConnections(Duration timeout) {
-  const TimePoint deadline = clock->Now() + timeout;
-  MutexLock lock(mutex);
-  while (connection_count.load() > 0) {
-    const TimePoint now = clock->Now();
-    if (now >= deadline) return;
-    all_closed.WaitFor(mutex, deadline - now);
-  }
-}
-
-HttpConnection::HttpConnection(std::shared_ptr<HttpConnectionContext> context, HttpLoop* loop,
-                               asio::ip::tcp::socket socket)
+HttpConnection::HttpConnection(std::shared_ptr<HttpConnectionContext> context,
+                               std::shared_ptr<net::EventLoop> loop,
+                               std::unique_ptr<net::Stream> stream)
     : context_(std::move(context)),
-      socket_(std::move(socket)),
-      timer_(loop->io()),
-      buffer_(context_->options.header_bytes_max + kReadBytes) {
-  ErrorCode ignored;
-  socket_.set_option(asio::ip::tcp::no_delay(true), ignored);
-}
+      loop_(std::move(loop)),
+      stream_(std::move(stream)),
+      buffer_(context_->options.header_bytes_max + kReadBytes) {}
 
-HttpConnection::~HttpConnection() {
-  ReleaseBodyBytes();
-  ReleaseResponseBytes();
-  context_->OnConnectionDestroyed();
-}
-
-void HttpConnection::Register(std::shared_ptr<HttpLoop> loop) {
-  loop_ = std::move(loop);
-  number_ = loop_->Add(shared_from_this());
-}
-
-void HttpConnection::Start(std::shared_ptr<HttpLoop> loop) {
-  Register(std::move(loop));
-  AwaitRequest();
-}
-
-void HttpConnection::Reject(std::shared_ptr<HttpLoop> loop) {
-  Register(std::move(loop));
-  RejectRequest(MakeError(
-      Reason::kTooManyConnections,
-      fmt::format("too many connections, the limit is {}", context_->options.connections_max)));
+void HttpConnection::Start(const Status& admission) {
+  loop_->Add(shared_from_this());
+  timer_.emplace(loop_.get(), [this](TimePoint) { Shared(this)->OnTimeout(); });
+  SetTimer(context_->options.handshake_timeout);
+  stream_->Handshake(context_->options.tls.get(), "http/1.1", /*server_name=*/"",
+                     [self = Shared(this), admission](const Status& status) {
+                       if (!status.ok()) return self->Close();
+                       admission.ok() ? self->AwaitRequest() : self->RejectRequest(admission);
+                     });
 }
 
 void HttpConnection::SetTimer(std::chrono::milliseconds timeout) {
-  ++timer_generation_;
-  timed_out_ = false;
   if (context_->draining.load()) timeout = std::min(timeout, context_->options.drain_io_timeout);
-  AwaitTimer(timeout);
+  timer_->Set(SystemClock().Now() + timeout);
 }
 
-void HttpConnection::AwaitTimer(std::chrono::milliseconds timeout) {
-  timer_.expires_after(timeout);
-  timer_.async_wait([self = shared_from_this(), generation = timer_generation_](ErrorCode error) {
-    if (error || generation != self->timer_generation_) return;
-    self->timed_out_ = true;
-    ErrorCode ignored;
-    self->socket_.cancel(ignored);
-    self->AwaitTimer(kCancelInterval);
-  });
-}
-
-void HttpConnection::StopTimer() {
-  ++timer_generation_;
-  timed_out_ = false;
-  timer_.cancel();
+void HttpConnection::OnTimeout() {
+  // While draining, close without a response. The request is incomplete, and the client may never
+  // read.
+  const bool is_receiving = state_ == State::kHeader || state_ == State::kBody;
+  if (!is_receiving || context_->draining.load()) return Close();
+  RejectRequest(MakeError(Reason::kRequestTimeout, "the request took too long to arrive"));
 }
 
 bool HttpConnection::ReserveBodyBytes(size_t bytes) {
@@ -176,22 +125,65 @@ void HttpConnection::ReleaseResponseBytes() {
   response_reserved_bytes_ = 0;
 }
 
-void HttpConnection::AwaitRequest() {
-  if (context_->draining.load()) return Finish();
-  if (buffer_.size() > 0) return ReadHeader();
-  state_ = State::kIdle;
-  // A long-lived connection must not retain a buffer sized for its largest header.
-  buffer_.shrink_to_fit();
-  SetTimer(context_->options.idle_timeout);
-  socket_.async_wait(asio::ip::tcp::socket::wait_read,
-                     [self = shared_from_this()](ErrorCode error) {
-                       if (self->state_ != State::kIdle) return;
-                       if (error) return self->Close();
-                       self->ReadHeader();
-                     });
+void HttpConnection::Read(size_t bytes) {
+  if (std::exchange(is_reading_, true)) return;
+  // A long-lived connection must not retain a buffer sized for its largest request.
+  if (request_complete_ && buffer_.capacity() > bytes) buffer_.shrink_to_fit();
+  const auto space = buffer_.prepare(std::min(bytes, buffer_.max_size() - buffer_.size()));
+  stream_->ReadSome(
+      {static_cast<char*>(space.data()), space.size()},
+      [self = Shared(this)](const Status& status, size_t got) { self->OnRead(status, got); });
 }
 
-void HttpConnection::ReadHeader() {
+void HttpConnection::OnRead(const Status& status, size_t bytes) {
+  is_reading_ = false;
+  // The body of a request that is being handled counts toward the limit until its response.
+  if (!status.ok() && state_ != State::kHandling) return Close();
+  buffer_.commit(bytes);
+  input_ended_ = bytes == 0;
+  switch (state_) {
+    case State::kIdle:
+      return input_ended_ ? Close() : BeginRequest();
+    case State::kHeader:
+      return ParseHeader();
+    case State::kBody:
+      return ParseBody();
+    case State::kHandling:
+      // Data is a pipelined request, which stays in the buffer.
+      if (const auto exchange = exchange_.lock(); exchange && input_ended_)
+        exchange->MarkClientGone();
+      return;
+    case State::kLingering:
+      lingered_bytes_ += bytes;
+      return Discard();
+    default:
+      return;
+  }
+}
+
+HttpConnection::ErrorCode HttpConnection::Parse() {
+  ErrorCode error;
+  while (!error && !(state_ == State::kHeader ? parser_->is_header_done() : parser_->is_done())) {
+    if (buffer_.size() == 0) {
+      error = http::error::need_more;
+    } else {
+      buffer_.consume(parser_->put(buffer_.data(), error));
+    }
+  }
+  if (error != http::error::need_more) return error;
+  if (input_ended_) return http::error::partial_message;
+  return buffer_.size() == buffer_.max_size() ? http::error::buffer_overflow : error;
+}
+
+void HttpConnection::AwaitRequest() {
+  if (context_->draining.load() || input_ended_) return Finish();
+  if (buffer_.size() > 0) return BeginRequest();
+  state_ = State::kIdle;
+  SetTimer(context_->options.idle_timeout);
+  Read(kHeaderReadBytes);
+}
+
+void HttpConnection::BeginRequest() {
   state_ = State::kHeader;
   request_complete_ = false;
   parser_.emplace();
@@ -200,22 +192,20 @@ void HttpConnection::ReadHeader() {
   is_head_ = false;
   origin_.clear();
   SetTimer(context_->options.header_timeout);
-  http::async_read_header(
-      socket_, buffer_, *parser_,
-      [self = shared_from_this()](ErrorCode error, size_t) { self->OnHeader(error); });
+  ParseHeader();
 }
 
-void HttpConnection::OnHeader(ErrorCode error) {
-  if (state_ != State::kHeader) return;
+void HttpConnection::ParseHeader() {
+  const ErrorCode error = Parse();
+  if (error == http::error::need_more) return Read(kHeaderReadBytes);
   if (error == http::error::bad_method && SkipEmptyLine()) {
     // The empty line may have arrived late, after the request that it terminates.
-    return buffer_.size() > 0 ? ReadHeader() : AwaitRequest();
+    return buffer_.size() > 0 ? BeginRequest() : AwaitRequest();
   }
   // Record the origin even if the request is rejected, so that a web page can read the error.
   origin_ = ToStd(parser_->get()[http::field::origin]);
-  if (error) return OnReadError(error);
+  if (error) return OnParseError(error);
   skipped_empty_line_ = false;
-  StopTimer();
   received_at_ = context_->clock->Now();
   if (!AcceptHeader()) return;
   if (parser_->is_done()) return HandleRequest();
@@ -225,8 +215,11 @@ void HttpConnection::OnHeader(ErrorCode error) {
   // An HTTP/1.0 client would mistake 100 Continue for the final response (RFC 9110, section
   // 10.1.1).
   const bool is_http_1_0 = parser_->get().version() < 11;
-  if (is_http_1_0 || parser_->get()[http::field::expect].empty()) return ReadBody();
-  SendContinue();
+  if (is_http_1_0 || parser_->get()[http::field::expect].empty()) return ParseBody();
+  state_ = State::kContinue;
+  out_head_ = "HTTP/1.1 100 Continue\r\n\r\n";
+  out_written_bytes_ = 0;
+  WriteMore();
 }
 
 bool HttpConnection::SkipEmptyLine() {
@@ -267,28 +260,10 @@ bool HttpConnection::AcceptHeader() {
   return true;
 }
 
-void HttpConnection::SendContinue() {
-  constexpr std::string_view kContinue = "HTTP/1.1 100 Continue\r\n\r\n";
-  asio::async_write(socket_, asio::buffer(kContinue.data(), kContinue.size()),
-                    [self = shared_from_this()](ErrorCode error, size_t) {
-                      if (self->state_ != State::kBody) return;
-                      if (error) return self->OnReadError(error);
-                      self->ReadBody();
-                    });
-}
-
-void HttpConnection::ReadBody() {
-  // Beast reads only as much as the buffer has spare capacity for (at least 512 bytes).
-  const uint64_t left = parser_->content_length_remaining().value_or(kReadBytes);
-  buffer_.reserve(std::max<size_t>(buffer_.size(), std::min<uint64_t>(left, kReadBytes)));
-  http::async_read_some(
-      socket_, buffer_, *parser_,
-      [self = shared_from_this()](ErrorCode error, size_t) { self->OnBody(error); });
-}
-
-void HttpConnection::OnBody(ErrorCode error) {
-  if (state_ != State::kBody) return;
-  if (error) return OnReadError(error);
+void HttpConnection::ParseBody() {
+  state_ = State::kBody;
+  const ErrorCode error = Parse();
+  if (error && error != http::error::need_more) return OnParseError(error);
   const size_t bytes = parser_->get().body().size();
   if (!ReserveBodyBytes(bytes)) {
     return RejectRequest(
@@ -296,31 +271,16 @@ void HttpConnection::OnBody(ErrorCode error) {
                   fmt::format("the server is overloaded: buffered request bodies exceed {} bytes",
                               context_->options.bodies_bytes_max)));
   }
-  if (parser_->is_done()) {
-    StopTimer();
-    return HandleRequest();
-  }
-  if (timed_out_) return OnReadTimeout();
+  if (parser_->is_done()) return HandleRequest();
   if (bytes >= body_timer_bytes_ + kTimerStepBytes) {
     body_timer_bytes_ = bytes;
     SetTimer(context_->options.body_timeout);
   }
-  ReadBody();
+  Read(std::clamp<uint64_t>(parser_->content_length_remaining().value_or(kReadBytes),
+                            kHeaderReadBytes, kReadBytes));
 }
 
-void HttpConnection::OnReadTimeout() {
-  StopTimer();
-  // While draining, close without a response. The request is incomplete, and the client may never
-  // read.
-  if (context_->draining.load()) return Close();
-  RejectRequest(MakeError(Reason::kRequestTimeout, "the request took too long to arrive"));
-}
-
-void HttpConnection::OnReadError(ErrorCode error) {
-  // If another error coincides with the timeout, report that error.
-  if (timed_out_ && error == asio::error::operation_aborted) return OnReadTimeout();
-  StopTimer();
-  if (error == http::error::end_of_stream) return Linger();
+void HttpConnection::OnParseError(ErrorCode error) {
   if (error == http::error::body_limit) {
     return RejectRequest(MakeError(
         Reason::kRequestTooLarge,
@@ -334,17 +294,13 @@ void HttpConnection::OnReadError(ErrorCode error) {
   if (error == http::error::partial_message) {
     return RejectRequest(InvalidArgument("the request ended before it was complete"));
   }
-  // Parser errors have their own category. All others are network errors.
-  if (error.category() == http::make_error_code(http::error::bad_method).category()) {
-    return RejectRequest(
-        InvalidArgument(fmt::format("not a valid HTTP request: {}", error.message())));
-  }
-  Close();
+  RejectRequest(InvalidArgument(fmt::format("not a valid HTTP request: {}", error.message())));
 }
 
 void HttpConnection::HandleRequest() {
   auto& message = parser_->get();
   state_ = State::kHandling;
+  timer_->Cancel();
   request_complete_ = true;
   // Do not mistake an old client's trailing empty line for the start of its next request.
   SkipEmptyLine();
@@ -365,12 +321,9 @@ void HttpConnection::HandleRequest() {
     context_->options.on_rejected(preflight->status);
     return Write(*std::move(preflight));
   }
-  auto exchange =
-      std::make_shared<ConnectionExchange>(std::move(request), loop_, number_, ++request_number_);
+  auto exchange = std::make_shared<ConnectionExchange>(std::move(request), loop_, Shared(this),
+                                                       ++request_number_);
   exchange_ = exchange;
-  // The handler may respond synchronously, which may close the connection.
-  const auto self = shared_from_this();
-  const uint64_t number = request_number_;
   try {
     context_->handler(exchange);
   } catch (const std::exception& error) {
@@ -378,25 +331,8 @@ void HttpConnection::HandleRequest() {
     exchange->Respond(MakeErrorResponse(Internal(error.what()), 0));
   }
   exchange.reset();
-  if (state_ == State::kHandling && request_number_ == number) WatchForDisconnect();
-}
-
-void HttpConnection::WatchForDisconnect() {
-  if (buffer_.size() > 0) return;  // The client has already sent its next request.
-  socket_.async_wait(asio::ip::tcp::socket::wait_read,
-                     [self = shared_from_this(), number = request_number_](ErrorCode error) {
-                       if (self->state_ == State::kHandling && self->request_number_ == number) {
-                         self->OnClientReadable(error);
-                       }
-                     });
-}
-
-void HttpConnection::OnClientReadable(ErrorCode error) {
-  // Data is a pipelined request. End of stream or an error means that the client disconnected.
-  char byte = 0;
-  const ssize_t got = error ? -1 : recv(socket_.native_handle(), &byte, 1, MSG_PEEK | MSG_DONTWAIT);
-  if (got > 0 || (got < 0 && !error && (errno == EAGAIN || errno == EWOULDBLOCK))) return;
-  if (const auto exchange = exchange_.lock()) exchange->MarkClientGone();
+  // Keep reading to notice a disconnect, unless the client has already sent its next request.
+  if (state_ == State::kHandling && buffer_.size() == 0) Read(kHeaderReadBytes);
 }
 
 void HttpConnection::SendResponse(uint64_t request, HttpResponse response) {
@@ -448,33 +384,32 @@ void HttpConnection::Write(HttpResponse response) {
 
 void HttpConnection::WriteMore() {
   using std::chrono::milliseconds;
-  const auto left =
-      std::chrono::duration_cast<milliseconds>(write_deadline_ - context_->clock->Now());
-  SetTimer(std::clamp(left, milliseconds(0), context_->options.write_timeout));
+  if (state_ == State::kWriting) {
+    const auto left =
+        std::chrono::duration_cast<milliseconds>(write_deadline_ - context_->clock->Now());
+    SetTimer(std::clamp(left, milliseconds(0), context_->options.write_timeout));
+  }
   const size_t head_written = std::min(out_written_bytes_, out_head_.size());
-  const std::array<asio::const_buffer, 2> buffers = {
-      asio::buffer(out_head_) + head_written,
-      asio::buffer(out_body_) + (out_written_bytes_ - head_written)};
-  socket_.async_write_some(buffers, [self = shared_from_this()](ErrorCode error, size_t bytes) {
-    self->OnWritten(error, bytes);
-  });
+  stream_->WriteSome(std::string_view(out_head_).substr(head_written),
+                     std::string_view(out_body_).substr(out_written_bytes_ - head_written),
+                     [self = Shared(this)](const Status& status, size_t bytes) {
+                       self->OnWritten(status, bytes);
+                     });
 }
 
-void HttpConnection::OnWritten(ErrorCode error, size_t bytes) {
-  if (state_ != State::kWriting) return;
+void HttpConnection::OnWritten(const Status& status, size_t bytes) {
+  if (!status.ok()) return Close();
   out_written_bytes_ += bytes;
-  if (!error && out_written_bytes_ < out_head_.size() + out_body_.size()) return WriteMore();
-  StopTimer();
-  out_body_ = std::string();
+  if (out_written_bytes_ < out_head_.size() + out_body_.size()) return WriteMore();
+  if (state_ == State::kContinue) return ParseBody();
+  std::string().swap(out_body_);
   ReleaseResponseBytes();
-  if (error) return Close();
   if (!keep_alive_) return Finish();
   AwaitRequest();
 }
 
 void HttpConnection::Finish() {
-  ErrorCode ignored;
-  const bool all_read = request_complete_ && buffer_.size() == 0 && socket_.available(ignored) == 0;
+  const bool all_read = request_complete_ && buffer_.size() == 0 && !stream_->NeedsShutdown();
   all_read ? Close() : Linger();
 }
 
@@ -482,31 +417,24 @@ void HttpConnection::Linger() {
   // Closing a socket with unread data sends a reset, which can overtake the response. Instead, shut
   // down the sending side and read until the client closes.
   state_ = State::kLingering;
-  ErrorCode error;
-  socket_.shutdown(asio::ip::tcp::socket::shutdown_send, error);
-  if (error) return Close();
-  buffer_.clear();
+  stream_->ShutdownSend();
   linger_deadline_ = context_->clock->Now() + kLingerTimeMax;
   Discard();
 }
 
 void HttpConnection::Discard() {
+  if (input_ended_ || lingered_bytes_ > kLingerBytesMax ||
+      context_->clock->Now() > linger_deadline_) {
+    return Close();
+  }
+  buffer_.clear();
   SetTimer(kLingerIdleTimeout);
-  socket_.async_read_some(buffer_.prepare(kReadBytes),
-                          [self = shared_from_this()](ErrorCode error, size_t bytes) {
-                            if (self->state_ != State::kLingering) return;
-                            self->lingered_bytes_ += bytes;
-                            if (error || self->lingered_bytes_ > kLingerBytesMax ||
-                                self->context_->clock->Now() > self->linger_deadline_) {
-                              return self->Close();
-                            }
-                            self->Discard();
-                          });
+  Read(kReadBytes);
 }
 
 void HttpConnection::Drain() {
-  if (state_ == State::kIdle) return Close();
-  // No I/O is pending while a request is being handled. The connection notices the drain when it
+  if (state_ == State::kHandshake || state_ == State::kIdle) return Close();
+  // No timeout applies while a request is being handled. The connection notices the drain when it
   // writes the response.
   if (state_ == State::kHandling || state_ == State::kClosed) return;
   SetTimer(context_->options.drain_io_timeout);
@@ -515,14 +443,12 @@ void HttpConnection::Drain() {
 void HttpConnection::Close() {
   if (state_ == State::kClosed) return;
   state_ = State::kClosed;
-  StopTimer();
   if (const auto exchange = exchange_.lock()) exchange->MarkClientGone();
-  ErrorCode ignored;
-  socket_.close(ignored);
-  if (loop_ == nullptr) return;
-  // The loop may hold the last reference to this connection.
-  const auto self = shared_from_this();
-  loop_->Remove(number_);
+  ReleaseBodyBytes();
+  ReleaseResponseBytes();
+  timer_.reset();
+  stream_.reset();
+  loop_->Remove(shared_from_this());
 }
 
 }  // namespace vectron::api::rest

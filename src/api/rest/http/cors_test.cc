@@ -8,8 +8,8 @@
 namespace vectron::api::rest {
 namespace {
 
-using testing::HasSubstr;
-using testing::Not;
+using ::testing::HasSubstr;
+using ::testing::Not;
 
 constexpr char kApp[] = "Origin: https://app.example\r\n";
 constexpr char kOther[] = "Origin: https://other.example\r\n";

@@ -13,10 +13,14 @@
 #include "base/clock.h"
 #include "base/error.h"
 
+namespace vectron::net {
+class EventLoop;
+class Listener;
+class TlsContext;
+}  // namespace vectron::net
+
 namespace vectron::api::rest {
 
-class HttpAcceptor;
-class HttpLoop;
 struct HttpConnectionContext;
 
 struct HttpServerOptions {
@@ -54,6 +58,10 @@ struct HttpServerOptions {
   // Called on a server thread for each response that the server generates itself, without the
   // handler or in place of the handler's response (204, 400, 408, 413, 417, 429, 431, 503).
   std::function<void(int status)> on_rejected = [](int) {};
+
+  std::shared_ptr<net::TlsContext> tls = nullptr;  // Null means plaintext.
+  // A connection is closed if its TLS handshake takes longer.
+  std::chrono::milliseconds handshake_timeout{10'000};
 };
 
 // An HTTP/1.1 server with one event loop per thread. A connection stays on one loop and handles one
@@ -86,8 +94,9 @@ class HttpServer {
 
  private:
   const std::shared_ptr<HttpConnectionContext> context_;
-  std::vector<std::shared_ptr<HttpLoop>> loops_;
-  std::shared_ptr<HttpAcceptor> acceptor_;
+  std::vector<std::shared_ptr<net::EventLoop>> loops_;  // Exchanges share them.
+  std::unique_ptr<net::Listener> listener_;             // Runs on the first loop.
+  size_t next_loop_ = 0;                                // Accessed only by the first loop.
   uint16_t port_ = 0;
 };
 

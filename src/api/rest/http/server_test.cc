@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
+#include <openssl/ssl.h>
 
 #include <atomic>
 #include <memory>
@@ -12,15 +13,17 @@
 #include "api/rest/http/test_client.h"
 #include "base/mutex.h"
 #include "base/thread.h"
+#include "net/testing/certificates.h"
+#include "net/testing/raw_connection.h"
 
 namespace vectron::api::rest {
 namespace {
 
 using std::chrono::milliseconds;
-using testing::HasSubstr;
+using ::testing::HasSubstr;
 
 // Runs a server that echoes "METHOD TARGET BODY". See Handle for the special targets.
-class HttpServerTest : public testing::Test {
+class HttpServerTest : public ::testing::Test {
  protected:
   void Start(HttpServerOptions options = {}) {
     options.listen = "127.0.0.1:0";
@@ -521,6 +524,33 @@ TEST_F(HttpServerTest, StopGivesUpAfterDrainTimeout) {
   EXPECT_TRUE(busy->IsClosed());
   kept->Respond({.body = "too late"});
   kept->Run([] { FAIL() << "ran after the server stopped"; });
+}
+
+TEST_F(HttpServerTest, ServesTls) {
+  Start({.tls = *net::TlsContext::Make(vectron::testing::CertificateAuthority().Issue("DNS:x"))});
+  const net::OwnedFd fd = vectron::testing::Connect(server_->port());
+  const std::shared_ptr<SSL_CTX> context(SSL_CTX_new(TLS_client_method()), SSL_CTX_free);
+  const std::shared_ptr<SSL> ssl(SSL_new(context.get()), SSL_free);
+  SSL_set_fd(ssl.get(), fd.get());
+  SSL_set_alpn_protos(ssl.get(), reinterpret_cast<const unsigned char*>("\2h2\10http/1.1"), 12);
+  ASSERT_EQ(SSL_connect(ssl.get()), 1);
+  const unsigned char* protocol = nullptr;
+  unsigned protocol_bytes = 0;
+  SSL_get0_alpn_selected(ssl.get(), &protocol, &protocol_bytes);
+  EXPECT_EQ(std::string(protocol, protocol + protocol_bytes), "http/1.1");
+
+  const std::string body(100'000, 'x');
+  const std::string requests =
+      MakeRequest("PUT", "/1", body) + MakeRequest("GET", "/2", "", "Connection: close\r\n");
+  ASSERT_GT(SSL_write(ssl.get(), requests.data(), static_cast<int>(requests.size())), 0);
+  std::string responses;
+  char bytes[4096];
+  int count = 0;
+  while ((count = SSL_read(ssl.get(), bytes, sizeof(bytes))) > 0) responses.append(bytes, count);
+  EXPECT_EQ(SSL_get_error(ssl.get(), count), SSL_ERROR_ZERO_RETURN) << "no close_notify";
+  EXPECT_NE(responses.find("PUT /1 " + body), std::string::npos);
+  EXPECT_TRUE(responses.ends_with("GET /2 "));
+  EXPECT_EQ(Connect()->Do("GET", "/plaintext").status, 0);
 }
 
 TEST(HttpServerStartTest, ReportsListenErrors) {

@@ -6,9 +6,9 @@
 namespace vectron::api::rest {
 namespace {
 
-using testing::ElementsAre;
-using testing::IsEmpty;
-using testing::Pair;
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+using ::testing::Pair;
 
 std::vector<std::string> Segments(std::string_view target) {
   const auto parsed = ParseTarget(target);

@@ -46,8 +46,7 @@ class ClientCall {
   ClientCall(const ClientCall&) = delete;
   ClientCall& operator=(const ClientCall&) = delete;
 
-  // Signals that TakeNext has something new to return. May be called from any thread, but not while
-  // holding a lock that TakeNext takes.
+  // Signals that TakeNext has something new to return. May be called from any thread.
   void Resume();
 
  protected:
@@ -57,8 +56,8 @@ class ClientCall {
     kLastMessage,  // The final request message.
     kEnd,          // No message. The previous one was the last.
   };
-  // Returns the next request message, after the previous one has been sent. Called serially from
-  // any thread with the connection's lock held, so it must not call back into the client.
+  // Returns the next request message, after the previous one has been sent. Called on
+  // the loop thread in the middle of a write, so it must not call back into the client.
   virtual Next TakeNext(std::string* message) = 0;
 
   // Called on the loop thread for each response message.
@@ -69,7 +68,6 @@ class ClientCall {
  private:
   friend class ClientChannel;
   friend class ClientConnection;
-  friend class ClientLoop;
   friend class ClientSession;
 
   // Returns true if the call can time out or be cancelled, so that the loop must poll it.
@@ -83,10 +81,10 @@ class ClientCall {
 
   // Written once, before `is_bound_` is set.
   std::shared_ptr<ClientConnection> connection_;
+  int32_t id_ = 0;
   std::atomic<bool> is_bound_{false};
 
-  // Accessed by the session, under the connection's lock.
-  int32_t id_ = 0;
+  // Accessed by the session, on the loop thread.
   OutgoingMessage outgoing_;
   bool is_last_taken_ = false;  // TakeNext has returned the end of the request.
   bool is_sent_ = false;        // The whole request has been sent.

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "base/responder.h"
-#include "net/grpc/client/client_loop.h"
 #include "net/grpc/client/unary_client_call.h"
 #include "net/grpc/status.h"
 
@@ -26,6 +25,10 @@ CallEnd NotSent(const Status& cause) {
 
 Status ShuttingDown() { return MakeError(Reason::kUnavailable, "the process is shutting down"); }
 
+Status ChannelClosed(const std::string& address) {
+  return MakeError(Reason::kUnavailable, address + ": the channel is closed");
+}
+
 }  // namespace
 
 StatusOr<std::shared_ptr<ClientChannel>> ClientChannel::Make(const ClientChannelOptions& options,
@@ -38,41 +41,33 @@ ClientChannel::ClientChannel(const ClientChannelOptions& options, HostPort where
     : options_(options), where_(std::move(where)), loop_(*loop) {}
 
 void ClientChannel::Start(std::shared_ptr<ClientCall> call) {
-  for (;;) {
-    Connection connection;
-    {
-      MutexLock lock(mutex_);
-      connection = connection_;
-    }
-    if (connection != nullptr && connection->Start(call)) return;
-    bool is_ready = false;
-    bool connects = false;
-    Status status = Enqueue(call, connection, &is_ready, &connects);
-    if (connects) PostConnect();
-    if (!status.ok()) return call->OnEnd(NotSent(status));
-    if (!is_ready) return;
-  }
+  if (loop_.IsThisThread()) return StartOnLoop(std::move(call));
+  if (loop_.Post(
+          [self = shared_from_this(), call]() mutable { self->StartOnLoop(std::move(call)); }))
+    return;
+  call->OnEnd(NotSent(ShuttingDown()));
 }
 
-Status ClientChannel::Enqueue(const std::shared_ptr<ClientCall>& call, const Connection& known,
-                              bool* is_ready, bool* connects) {
+void ClientChannel::StartOnLoop(std::shared_ptr<ClientCall> call) {
+  if (is_closed_) return call->OnEnd(NotSent(ChannelClosed(address())));
+  if (connection_ != nullptr && connection_->Start(call)) return;
+  connection_ = nullptr;
+  const Status status = ConnectForCall();
+  if (!status.ok()) return call->OnEnd(NotSent(status));
+  waiting_.push_back(std::move(call));
+}
+
+Status ClientChannel::ConnectForCall() {
   const TimePoint now = SystemClock().Now();
   MutexLock lock(mutex_);
-  if (is_closed_) return MakeError(Reason::kUnavailable, address() + ": the channel is closed");
-  if (connection_ == known) connection_ = nullptr;
-  *is_ready = connection_ != nullptr;
-  if (*is_ready) return OkStatus();
   const bool has_failed = !failure_.ok() && now - failed_at_ < options_.fail_fast_duration;
-  *connects = !is_connecting_ && (!has_failed || now - failed_at_ >= options_.retry_delay);
-  if (*connects) is_connecting_ = true;
+  const bool is_due = !has_failed || now - failed_at_ >= options_.retry_delay;
+  if (is_due && !std::exchange(is_connecting_, true)) PostConnect();
   if (has_failed) return failure_;
-  if (waiting_.size() >= options_.waiting_calls_max) {
-    return MakeError(Reason::kUnavailable,
-                     fmt::format("{}: {} calls are already waiting for a connection", address(),
-                                 waiting_.size()));
-  }
-  waiting_.push_back(call);
-  return OkStatus();
+  if (waiting_.size() < options_.waiting_calls_max) return OkStatus();
+  return MakeError(
+      Reason::kUnavailable,
+      fmt::format("{}: {} calls are already waiting for a connection", address(), waiting_.size()));
 }
 
 bool ClientChannel::CheckHealth() {
@@ -87,23 +82,20 @@ bool ClientChannel::CheckHealth() {
 }
 
 void ClientChannel::Close() {
-  {
-    MutexLock lock(mutex_);
-    is_closed_ = true;
-  }
+  is_closed_ = true;
   loop_.Post([self = shared_from_this()] {
     self->EndAttempt();
-    self->OnFailed(MakeError(Reason::kUnavailable, self->address() + ": the channel is closed"));
-    MutexLock lock(self->mutex_);
-    if (self->connection_ != nullptr) self->CloseLater(self->connection_);
+    self->OnFailed(ChannelClosed(self->address()));
+    if (self->connection_ != nullptr) self->connection_->Close();
   });
 }
 
 void ClientChannel::PostConnect() {
-  if (!loop_.Post([self = shared_from_this()] { self->Connect(); })) OnFailed(ShuttingDown());
+  loop_.Post([self = shared_from_this()] { self->Connect(); });
 }
 
 void ClientChannel::Connect() {
+  if (is_closed_) return;
   options_.resolver->Refresh(where_.host);
   attempt_ = Attempt{.lookup_deadline = SystemClock().Now() + options_.connection.connect_timeout};
   Advance();
@@ -132,12 +124,9 @@ void ClientChannel::Advance() {
 
 void ClientChannel::Dial(const std::string& ip) {
   attempt_->next_dial = SystemClock().Now() + kDialStagger;
-  StatusOr<OwnedFd> socket = BeginConnect(ip, where_.port);
-  if (!socket.ok()) return RecordDialError(ip, std::string(socket.status().message()));
-  auto connection = std::make_shared<ClientConnection>(options_.connection, &loop_,
-                                                       *std::move(socket), weak_from_this());
-  const Status added = loop_.Add(connection);
-  if (!added.ok()) return RecordDialError(ip, std::string(added.message()));
+  auto connection =
+      std::make_shared<ClientConnection>(options_.connection, &loop_, weak_from_this());
+  connection->Connect(where_, ip);
   attempt_->pending.emplace(std::move(connection), ip);
 }
 
@@ -153,22 +142,22 @@ void ClientChannel::EndAttempt() {
 }
 
 // The loop may be in the middle of handling this connection's events.
-void ClientChannel::CloseLater(const Connection& connection) {
-  loop_.Post([&loop = loop_, connection] { loop.Close(connection.get()); });
+void ClientChannel::CloseLater(const ConnectionPtr& connection) {
+  loop_.Post([connection] { connection->Close(); });
 }
 
-bool ClientChannel::IsPending(const Connection& connection) const {
+bool ClientChannel::IsPending(const ConnectionPtr& connection) const {
   return attempt_.has_value() && attempt_->pending.contains(connection);
 }
 
-void ClientChannel::OnReady(const Connection& connection) {
+void ClientChannel::OnReady(const ConnectionPtr& connection) {
   if (!IsPending(connection)) return;
   const ClientHandshake* const handshake = options_.handshake.get();
   if (handshake == nullptr) return OnVerified(connection, OkStatus());
   const auto call = std::make_shared<UnaryClientCall>(
       ClientCall::Options{.method = handshake->method(),
                           .deadline = SystemClock().Now() + options_.connection.connect_timeout},
-      handshake->Request(LocalIp(connection->fd())),
+      handshake->Request(connection->LocalIp()),
       [self = shared_from_this(), connection, handshake, ip = attempt_->pending[connection]](
           const CallEnd& end, std::string bytes) {
         StatusOr<std::string> response = std::move(bytes);
@@ -178,7 +167,7 @@ void ClientChannel::OnReady(const Connection& connection) {
   if (!connection->Start(call)) CloseLater(connection);
 }
 
-void ClientChannel::OnVerified(const Connection& connection, const Status& verdict) {
+void ClientChannel::OnVerified(const ConnectionPtr& connection, const Status& verdict) {
   if (!IsPending(connection)) return;
   const std::string ip = attempt_->pending.extract(connection).mapped();
   if (!verdict.ok()) {
@@ -187,45 +176,38 @@ void ClientChannel::OnVerified(const Connection& connection, const Status& verdi
     return Advance();
   }
   EndAttempt();
-  std::vector<std::shared_ptr<ClientCall>> calls;
-  bool is_closed = false;
   {
     MutexLock lock(mutex_);
-    is_closed = is_closed_;
     is_connecting_ = false;
     failure_ = OkStatus();
-    if (!is_closed) connection_ = connection;
-    std::swap(calls, waiting_);
   }
-  if (is_closed) CloseLater(connection);
-  for (auto& call : calls) Start(std::move(call));
+  connection_ = connection;
+  for (auto& call : std::exchange(waiting_, {})) StartOnLoop(std::move(call));
 }
 
-void ClientChannel::OnClosed(const Connection& connection, const Status& cause) {
+void ClientChannel::OnClosed(const ConnectionPtr& connection, const Status& cause) {
   if (IsPending(connection)) {
     RecordDialError(attempt_->pending.extract(connection).mapped(), connection->close_reason());
     return Advance();
   }
-  MutexLock lock(mutex_);
   if (connection_ != connection) return;
   connection_ = nullptr;
   // The kernel of a hung server still accepts connections. Fail calls immediately, so that they can
   // be retried elsewhere, until the server responds on a new connection.
   if (!connection->keepalive_failed()) return;
+  MutexLock lock(mutex_);
   failure_ = cause;
   failed_at_ = SystemClock().Now();
 }
 
 void ClientChannel::OnFailed(const Status& cause) {
-  std::vector<std::shared_ptr<ClientCall>> calls;
   {
     MutexLock lock(mutex_);
     is_connecting_ = false;
     failure_ = cause;
     failed_at_ = SystemClock().Now();
-    std::swap(calls, waiting_);
   }
-  for (const auto& call : calls) call->OnEnd(NotSent(cause));
+  for (const auto& call : std::exchange(waiting_, {})) call->OnEnd(NotSent(cause));
 }
 
 void ClientChannel::SweepWaiting() {
@@ -235,18 +217,21 @@ void ClientChannel::SweepWaiting() {
   {
     MutexLock lock(mutex_);
     sweeps_ = is_connecting_;
-    if (!sweeps_) return;
-    std::erase_if(waiting_, [&](const std::shared_ptr<ClientCall>& call) {
-      std::optional<grpc::Status> cause = call->CheckExpired(now);
-      if (!cause.has_value()) return false;
-      expired.emplace_back(call, *std::move(cause));
-      return true;
-    });
   }
+  if (!sweeps_) return;
+  std::erase_if(waiting_, [&](const std::shared_ptr<ClientCall>& call) {
+    std::optional<grpc::Status> cause = call->CheckExpired(now);
+    if (!cause.has_value()) return false;
+    expired.emplace_back(call, *std::move(cause));
+    return true;
+  });
   for (auto& [call, cause] : expired) call->OnEnd({std::move(cause), /*maybe_served=*/false});
   // A loop that stops drops its timers, and the waiting calls must still end.
   auto next = std::make_shared<Responder<bool>>([self = shared_from_this()](StatusOr<bool> fired) {
-    fired.ok() ? self->SweepWaiting() : self->OnFailed(ShuttingDown());
+    if (fired.ok()) return self->SweepWaiting();
+    self->sweeps_ = false;
+    self->EndAttempt();
+    self->OnFailed(ShuttingDown());
   });
   loop_.PostAfter(kSweepPeriod, [next] { (*next)(true); });
 }

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <map>
 #include <memory>
@@ -13,12 +14,11 @@
 #include "base/mutex.h"
 #include "net/grpc/client/client_call.h"
 #include "net/grpc/client/client_connection.h"
+#include "net/grpc/client/client_loop.h"
 #include "net/grpc/client/resolver.h"
 #include "net/host_port.h"
 
 namespace vectron::net {
-
-class ClientLoop;
 
 // A unary call that a new connection must pass before it carries any other. Thread-safe.
 class ClientHandshake {
@@ -63,26 +63,25 @@ class ClientChannel final : public ClientConnection::Owner,
   const std::string& address() const { return options_.connection.address; }
 
  private:
-  using Connection = std::shared_ptr<ClientConnection>;
+  using ConnectionPtr = std::shared_ptr<ClientConnection>;
   struct Attempt {
     TimePoint lookup_deadline;
     TimePoint next_dial;
     std::set<std::string> dialed_ips;
-    std::map<Connection, std::string> pending;  // Maps each pending connection to its IP address.
+    std::map<ConnectionPtr, std::string>
+        pending;  // Maps each pending connection to its IP address.
     std::vector<std::string> errors;
   };
 
   ClientChannel(const ClientChannelOptions& options, HostPort where, ClientLoop* loop);
 
   // ClientConnection::Owner
-  void OnReady(const Connection& connection) override;
-  void OnClosed(const Connection& connection, const Status& cause) override;
+  void OnReady(const ConnectionPtr& connection) override;
+  void OnClosed(const ConnectionPtr& connection, const Status& cause) override;
 
-  // Handles a call that `known` (the last connection seen, or null) did not accept. Returns OK if
-  // the call was queued, or if `*is_ready` is set and it can be started again now.
-  Status Enqueue(const std::shared_ptr<ClientCall>& call, const Connection& known, bool* is_ready,
-                 bool* connects);
-
+  void StartOnLoop(std::shared_ptr<ClientCall> call);
+  // Starts to connect if that is due. Returns an error if calls must not wait for the connection.
+  Status ConnectForCall();
   void PostConnect();
 
   // Starts one connection attempt across all addresses of the host. Loop thread only.
@@ -90,11 +89,11 @@ class ClientChannel final : public ClientConnection::Owner,
   // Dials the next address when it is due, and fails the attempt when none is left.
   void Advance();
   void Dial(const std::string& ip);
-  bool IsPending(const Connection& connection) const;
-  void OnVerified(const Connection& connection, const Status& verdict);
+  bool IsPending(const ConnectionPtr& connection) const;
+  void OnVerified(const ConnectionPtr& connection, const Status& verdict);
   void RecordDialError(const std::string& ip, std::string_view error);
   void EndAttempt();
-  void CloseLater(const Connection& connection);
+  void CloseLater(const ConnectionPtr& connection);
   void OnFailed(const Status& cause);
   // Runs periodically while connecting. Fails expired waiting calls and advances the attempt.
   void SweepWaiting();
@@ -103,15 +102,15 @@ class ClientChannel final : public ClientConnection::Owner,
   const HostPort where_;
   ClientLoop& loop_;
 
+  std::atomic<bool> is_closed_{false};
   Mutex mutex_;
-  Connection connection_ ABSL_GUARDED_BY(mutex_);  // The established connection, or null.
-  bool is_closed_ ABSL_GUARDED_BY(mutex_) = false;
   bool is_connecting_ ABSL_GUARDED_BY(mutex_) = false;
   Status failure_ ABSL_GUARDED_BY(mutex_);  // Result of the last attempt.
   TimePoint failed_at_ ABSL_GUARDED_BY(mutex_);
-  std::vector<std::shared_ptr<ClientCall>> waiting_ ABSL_GUARDED_BY(mutex_);
 
   // Accessed only by the loop thread.
+  ConnectionPtr connection_;  // The established connection, or null.
+  std::vector<std::shared_ptr<ClientCall>> waiting_;
   std::optional<Attempt> attempt_;
   bool sweeps_ = false;
 };

@@ -12,6 +12,7 @@
 #include "net/grpc/client/client_loop.h"
 #include "net/grpc/client/unary_client_call.h"
 #include "net/grpc/grpc_server.h"
+#include "net/testing/certificates.h"
 #include "net/testing/tcp_proxy.h"
 
 namespace vectron::net {
@@ -20,6 +21,7 @@ namespace {
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 using ::testing::HasSubstr;
+using vectron::testing::CertificateAuthority;
 using vectron::testing::PortOf;
 using vectron::testing::TcpProxy;
 
@@ -274,7 +276,14 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   }
 }
 
-TEST_F(ClientChannelTest, UrgentClientsDoNotQueueBehindOtherCalls) {
+// The parameter is whether to use TLS.
+class UrgentClientTest : public ClientChannelTest, public ::testing::WithParamInterface<bool> {};
+INSTANTIATE_TEST_SUITE_P(, UrgentClientTest, ::testing::Bool());
+
+TEST_P(UrgentClientTest, DoesNotQueueBehindOtherCalls) {
+  ClientChannelOptions options = LongTimeouts();
+  if (GetParam())
+    options.connection.tls = *TlsContext::Make(CertificateAuthority().Issue("IP:127.0.0.1"));
   Mutex mutex;
   CondVar changed;
   bool is_busy = false;
@@ -299,19 +308,22 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotQueueBehindOtherCalls) {
     changed.NotifyAll();
     while (!is_finished) changed.Wait(mutex);
   });
-  const auto server = *GrpcServer::Start(
-      {.listen = "127.0.0.1:0", .thread_count = 1, .urgent_services = {&echo_}}, {&echo_, &busy});
+  const auto server = *GrpcServer::Start({.listen = "127.0.0.1:0",
+                                          .thread_count = 1,
+                                          .urgent_services = {&echo_},
+                                          .tls = options.connection.tls},
+                                         {&echo_, &busy});
   Thread other("other", ThreadPriority::kNormal, [&] {
-    EXPECT_TRUE(
-        Call(MakeChannel(server->address()), "x", {.method = "/test.Busy/Work"}).end.status.ok());
+    EXPECT_TRUE(Call(MakeChannel(server->address(), options), "x", {.method = "/test.Busy/Work"})
+                    .end.status.ok());
   });
   {
     MutexLock lock(mutex);
     while (!is_busy) changed.Wait(mutex);
   }
-  ClientChannelOptions options = LongTimeouts();
-  options.connection.is_urgent = true;
-  const auto urgent = MakeChannel(server->address(), options);
+  ClientChannelOptions urgent_options = options;
+  urgent_options.connection.is_urgent = true;
+  const auto urgent = MakeChannel(server->address(), urgent_options);
   EXPECT_EQ(Call(urgent, "now").response, "now");
   // The urgent thread serves only the urgent services.
   EXPECT_EQ(Call(urgent, "x", {.method = "/test.Busy/Work"}).end.status.error_code(),
@@ -324,10 +336,96 @@ TEST_F(ClientChannelTest, UrgentClientsDoNotQueueBehindOtherCalls) {
   other.Join();
 }
 
+class TlsChannelTest : public ClientChannelTest {
+ protected:
+  void StartTlsServer(const TlsCredentials& credentials,
+                      milliseconds handshake_timeout = seconds(60)) {
+    tls_ = *TlsContext::Make(credentials);
+    server_ = *GrpcServer::Start(
+        {.listen = "127.0.0.1:0", .handshake_timeout = handshake_timeout, .tls = tls_}, {&echo_});
+  }
+  std::shared_ptr<ClientChannel> TlsChannel(const TlsCredentials& credentials,
+                                            const std::string& server_name = "") {
+    ClientChannelOptions options = LongTimeouts();
+    options.connection.tls = *TlsContext::Make(credentials);
+    options.connection.tls_server_name = server_name;
+    return MakeChannel(server_->address(), options);
+  }
+  // Returns the error of a call that must fail before it is sent.
+  static std::string Rejection(const std::shared_ptr<ClientChannel>& channel) {
+    const CallEnd end = Call(channel, "x").end;
+    EXPECT_EQ(end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
+    EXPECT_FALSE(end.maybe_served);
+    return end.status.error_message();
+  }
+
+  const CertificateAuthority authority_;
+  const CertificateAuthority stranger_;
+  std::shared_ptr<TlsContext> tls_;
+};
+
+TEST_F(TlsChannelTest, CarriesSmallAndLargeCalls) {
+  StartTlsServer(authority_.Issue("IP:127.0.0.1"));
+  const auto channel = TlsChannel(authority_.Anonymous());
+  RunInParallel("caller", 3, [&](int caller) {
+    for (const size_t bytes : {0, 10, 20'000, 5'000'000}) {
+      const std::string text(bytes, static_cast<char>('a' + caller));
+      const CallResult result = Call(channel, text);
+      ASSERT_TRUE(result.end.status.ok()) << result.end.status.error_message();
+      ASSERT_TRUE(result.response == text);
+    }
+  });
+  Rejection(MakeChannel(server_->address()));
+}
+
+TEST_F(TlsChannelTest, VerifiesServerCertificateAndName) {
+  StartTlsServer(authority_.Issue("DNS:node.test"));
+  EXPECT_EQ(Call(TlsChannel(authority_.Anonymous(), "node.test"), "x").response, "x");
+  EXPECT_THAT(Rejection(TlsChannel(authority_.Anonymous(), "other.test")),
+              HasSubstr("hostname mismatch"));
+  EXPECT_THAT(Rejection(TlsChannel(authority_.Anonymous())), HasSubstr("IP address mismatch"));
+  EXPECT_THAT(Rejection(TlsChannel(stranger_.Anonymous(), "node.test")),
+              HasSubstr("TLS handshake failed"));
+}
+
+TEST_F(TlsChannelTest, CanRequireClientCertificates) {
+  TlsCredentials credentials = authority_.Issue("IP:127.0.0.1");
+  credentials.requires_client_certificate = true;
+  StartTlsServer(credentials);
+  EXPECT_EQ(Call(TlsChannel(authority_.Issue("DNS:client")), "x").response, "x");
+  Rejection(TlsChannel(authority_.Anonymous()));
+  TlsCredentials untrusted = stranger_.Issue("DNS:client");
+  untrusted.trusted_roots = credentials.trusted_roots;
+  Rejection(TlsChannel(untrusted));
+}
+
+TEST_F(TlsChannelTest, ReloadAffectsOnlyNewConnections) {
+  StartTlsServer(authority_.Issue("IP:127.0.0.1"));
+  const auto established = TlsChannel(authority_.Anonymous());
+  EXPECT_EQ(Call(established, "x").response, "x");
+  TlsCredentials next = stranger_.Issue("IP:127.0.0.1");
+  ASSERT_TRUE(tls_->Reload(next).ok());
+  // Invalid credentials change nothing.
+  next.private_key = authority_.Issue("DNS:other").private_key;
+  EXPECT_EQ(ReasonOf(tls_->Reload(next)), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(tls_->Reload({.trusted_roots = "garbage"})), Reason::kInvalidArgument);
+
+  EXPECT_EQ(Call(established, "x").response, "x");
+  EXPECT_EQ(Call(TlsChannel(stranger_.Anonymous()), "x").response, "x");
+  Rejection(TlsChannel(authority_.Anonymous()));
+}
+
+TEST_F(TlsChannelTest, ServerClosesConnectionAfterHandshakeTimeout) {
+  StartTlsServer(authority_.Issue("IP:127.0.0.1"), milliseconds(50));
+  const OwnedFd silent = vectron::testing::Connect(PortOf(server_->address()));
+  char byte = 0;
+  EXPECT_EQ(recv(silent.get(), &byte, 1, 0), 0);
+}
+
 // A streaming call that sends queued messages in order and collects the responses.
-class Stream final : public ClientCall {
+class StreamingCall final : public ClientCall {
  public:
-  Stream() : ClientCall({.method = "/test.Echo/Echo"}) {}
+  StreamingCall() : ClientCall({.method = "/test.Echo/Echo"}) {}
 
   void Send(std::string message) {
     {
@@ -383,7 +481,7 @@ class Stream final : public ClientCall {
 
 TEST_F(ClientChannelTest, StreamStaysOpenUntilClientEndsIt) {
   const auto channel = MakeChannel(address_);
-  const auto stream = std::make_shared<Stream>();
+  const auto stream = std::make_shared<StreamingCall>();
   stream->Send("before it begins");
   channel->Start(stream);
   stream->WaitFor(1);
@@ -399,7 +497,7 @@ TEST_F(ClientChannelTest, StreamStaysOpenUntilClientEndsIt) {
 
 TEST_F(ClientChannelTest, CloseEndsInFlightCalls) {
   const auto channel = MakeChannel(address_);
-  const auto stream = std::make_shared<Stream>();
+  const auto stream = std::make_shared<StreamingCall>();
   stream->Send("x");
   channel->Start(stream);
   stream->WaitFor(1);
@@ -411,7 +509,7 @@ TEST_F(ClientChannelTest, CloseEndsInFlightCalls) {
 TEST_F(ClientChannelTest, CanBeClosedWhileConnecting) {
   for (int i = 0; i < 100; ++i) {
     const auto channel = MakeChannel(address_);
-    const auto stream = std::make_shared<Stream>();
+    const auto stream = std::make_shared<StreamingCall>();
     channel->Start(stream);
     channel->Close();
     EXPECT_FALSE(stream->WaitForEnd().ok());
@@ -420,7 +518,7 @@ TEST_F(ClientChannelTest, CanBeClosedWhileConnecting) {
 
 TEST_F(ClientChannelTest, StoppingLoopEndsAllCalls) {
   const auto channel = MakeChannel(address_);
-  const auto stream = std::make_shared<Stream>();
+  const auto stream = std::make_shared<StreamingCall>();
   stream->Send("x");
   channel->Start(stream);
   stream->WaitFor(1);

@@ -1,27 +1,26 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <cstdint>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 
 #include "base/clock.h"
 #include "base/error.h"
-#include "base/mutex.h"
 #include "net/grpc/client/client_call.h"
 #include "net/grpc/client/client_session.h"
-#include "net/grpc/frame_sender.h"
-#include "net/owned_fd.h"
+#include "net/grpc/http2_transport.h"
+#include "net/host_port.h"
+#include "net/tls_context.h"
 
 namespace vectron::net {
 
-class ClientLoop;
-
 struct ClientConnectionOptions {
   std::string address;  // HOST:PORT, used in error messages and as :authority.
-  // Time allowed from the start of the connect until the server's SETTINGS frame arrives.
+  // Time allowed from the start of the connect until the server's SETTINGS frame arrives. This
+  // includes the TLS handshake.
   std::chrono::milliseconds connect_timeout{1'000};
   // The server is pinged at this interval, and considered lost if nothing arrives within the
   // timeout. Time that a ping spends behind data on a slow link does not count.
@@ -31,13 +30,13 @@ struct ClientConnectionOptions {
   bool keepalive_without_calls = false;
   // Requests must not queue behind those of other clients. See GrpcServerOptions::urgent_services.
   bool is_urgent = false;
+  std::shared_ptr<TlsContext> tls = nullptr;  // Null means plaintext.
+  // The name that the server's certificate must have. If empty, the host of `address`.
+  std::string tls_server_name = {};
 };
 
-// The client side of one connection: a socket and its ClientSession.
-//
-// The loop thread does all receiving. Requests are written by the thread that produces them. Writes
-// made on the loop thread are batched and flushed at the end of the loop iteration.
-class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
+// The client side of one connection. Loop thread only, except where noted.
+class ClientConnection final : public Http2Transport {
  public:
   // Receives connection state changes on the loop thread.
   class Owner {
@@ -45,70 +44,50 @@ class ClientConnection : public std::enable_shared_from_this<ClientConnection> {
     virtual ~Owner() = default;
     // Called when the server has responded and calls can start.
     virtual void OnReady(const std::shared_ptr<ClientConnection>& connection) = 0;
-    // Called exactly once and last, after all calls have ended.
+    // Called exactly once and last. The calls of the connection end right afterwards.
     virtual void OnClosed(const std::shared_ptr<ClientConnection>& connection,
                           const Status& cause) = 0;
   };
 
-  // `socket` has a connect in progress. `loop` must outlive the connection.
-  ClientConnection(const ClientConnectionOptions& options, ClientLoop* loop, OwnedFd socket,
+  ClientConnection(const ClientConnectionOptions& options, EventLoop* loop,
                    std::weak_ptr<Owner> owner);
-  ~ClientConnection();
 
-  // Thread-safe. Returns false if the connection no longer accepts calls, in which case the caller
-  // must use another one.
+  // Connects to `server` at one of its IP addresses. Never calls the owner inline.
+  void Connect(const HostPort& server, const std::string& ip);
+  // Returns false if the connection no longer accepts calls, in which case the caller must use
+  // another one.
   bool Start(const std::shared_ptr<ClientCall>& call);
-  void Resume(ClientCall* call);
+  // Resumes the call with that stream id. Thread-safe.
+  void Resume(int32_t id);
 
-  // Loop thread only. If a method returns false, the caller must Close the connection.
-
-  int fd() const { return socket_.get(); }
-  const ClientConnectionOptions& options() const { return options_; }
-  // `events` are epoll events. `buffer` is scratch space for received data.
-  bool OnReady(uint32_t events, std::span<char> buffer);
-  // `loop_stalled` means that the loop itself was stalled, so the keepalive timeout restarts.
-  bool OnTick(TimePoint now, bool loop_stalled);
-  bool FlushDeferred();
-  void Close();
-  // True while the connection is in the loop's flush queue. Accessed only by the loop.
-  bool needs_flush = false;
+  std::string LocalIp() const { return is_open() ? stream().LocalIp() : ""; }
   // True if the connection ended with a keepalive timeout. A new one is unlikely to work either.
   bool keepalive_failed() const { return keepalive_failed_; }
-  std::string close_reason() const {
-    return close_reason_.empty() ? "the connection was lost" : close_reason_;
-  }
+  const std::string& close_reason() const { return close_reason_; }
 
  private:
-  // Runs `act` on the session under the lock, flushes the output (deferred if on the loop thread),
-  // and then dispatches the resulting events.
-  template <typename Act>
-  void WithSession(Act&& act);
-  void Flush() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void UpdateInterest(bool writable) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool Receive(std::span<char> buffer);
-  bool Fail(std::string_view cause);
-  Status CloseStatus() const;
+  void OnReceived(std::string_view bytes) override;
+  void TakeOutput(size_t bytes_max, std::string* out) override { session_.Send(bytes_max, out); }
+  void OnFlushed(bool is_idle) override;
+  void OnTick(TimePoint now) override;
+  void OnClosed(std::string_view cause) override;
+
+  void OnConnected(const std::string& server_name);
+  void DeliverEvents();
+  // Pings the server when that is due. Returns false if it did not respond in time.
+  bool CheckKeepalive(TimePoint now);
   bool IsPingOverdue(TimePoint now);
 
   const ClientConnectionOptions options_;
-  ClientLoop& loop_;
-  const OwnedFd socket_;
   const std::weak_ptr<Owner> owner_;
-
-  Mutex mutex_;
-  ClientSession session_ ABSL_GUARDED_BY(mutex_);
-  FrameSender sender_ ABSL_GUARDED_BY(mutex_);
-  // True until the loop reports the socket as writable, including while it is connecting.
-  bool is_full_ ABSL_GUARDED_BY(mutex_) = true;
-  bool wants_write_ ABSL_GUARDED_BY(mutex_) = true;  // The loop is waiting for EPOLLOUT.
-
-  // Accessed only by the loop thread.
   const TimePoint opened_at_;
+  std::atomic<bool> is_closed_{false};  // A closed connection may outlive its loop.
+
+  ClientSession session_;
   std::string close_reason_;
   bool keepalive_failed_ = false;
-  bool is_connected_ = false;
   bool is_ready_ = false;
-  bool received_data_ = false;  // Data has arrived since the last tick.
+  bool polls_calls_ = false;    // The next tick comes early, to check deadlines and cancellation.
   TimePoint last_received_at_;  // Time of the last tick that saw new data.
   TimePoint pinged_at_;
   uint64_t acknowledged_bytes_ = 0;  // Bytes acknowledged by TCP as of the last keepalive check.

@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "base/check.h"
-#include "net/grpc/urgency.h"
 
 namespace vectron::net {
 namespace {
@@ -67,8 +66,8 @@ struct ClientSession::Callbacks {
   }
 };
 
-ClientSession::ClientSession(std::string authority, bool is_urgent)
-    : authority_(std::move(authority)) {
+ClientSession::ClientSession(std::string authority, const Options& options)
+    : authority_(std::move(authority)), scheme_(options.uses_tls ? "https" : "http") {
   nghttp2_session* created = nullptr;
   VECTRON_CHECK(nghttp2_session_client_new(&created, Callbacks::All(), this) == 0);
   http_.reset(created);
@@ -80,7 +79,7 @@ ClientSession::ClientSession(std::string authority, bool is_urgent)
       {NGHTTP2_SETTINGS_NO_RFC7540_PRIORITIES, 1},
       {kUrgentSetting, 1},
   }};
-  const size_t count = settings.size() - (is_urgent ? 0 : 1);
+  const size_t count = settings.size() - (options.is_urgent ? 0 : 1);
   VECTRON_CHECK(nghttp2_submit_settings(created, NGHTTP2_FLAG_NONE, settings.data(), count) == 0);
   VECTRON_CHECK(nghttp2_session_set_local_window_size(created, NGHTTP2_FLAG_NONE, 0,
                                                       kConnectionWindowBytes) == 0);
@@ -120,7 +119,7 @@ bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   constexpr uint8_t kKept = kName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
   const ClientCall::Options& options = call->options_;
   absl::InlinedVector<nghttp2_nv, 8> headers = {
-      Header(":method", "POST", kKept),       Header(":scheme", "http", kKept),
+      Header(":method", "POST", kKept),       Header(":scheme", scheme_, kKept),
       Header(":path", options.method, kName), Header(":authority", authority_, kKept),
       Header("te", "trailers", kKept),        Header("content-type", "application/grpc", kKept),
   };
@@ -143,10 +142,8 @@ bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   return true;
 }
 
-void ClientSession::Resume(ClientCall* call) {
-  if (http_ != nullptr && Find(call->id_) == call) {
-    nghttp2_session_resume_data(http_.get(), call->id_);
-  }
+void ClientSession::Resume(int32_t id) {
+  if (Find(id) != nullptr) nghttp2_session_resume_data(http_.get(), id);
 }
 
 ClientCall* ClientSession::Find(int32_t id) const {
@@ -274,13 +271,16 @@ void ClientSession::End(int32_t id, CallEnd end) {
   calls_.erase(found);
 }
 
-void ClientSession::EndOverdue(TimePoint now) {
+bool ClientSession::EndOverdue(TimePoint now) {
+  bool needs_polling = false;
   std::vector<std::pair<int32_t, grpc::Status>> expired;
   for (const auto& [id, call] : calls_) {
     std::optional<grpc::Status> cause = call->CheckExpired(now);
+    needs_polling |= !cause.has_value() && call->NeedsPolling();
     if (cause.has_value()) expired.emplace_back(id, *std::move(cause));
   }
   for (auto& [id, cause] : expired) Abort(id, std::move(cause));
+  return needs_polling;
 }
 
 void ClientSession::Close(const grpc::Status& cause) {

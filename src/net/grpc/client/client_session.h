@@ -24,12 +24,16 @@ using ClientEvents = absl::InlinedVector<ClientEvent, 2>;
 
 // The client side of an HTTP/2 connection that carries gRPC calls, and the counterpart of
 // Http2Session. It does no I/O: the owner passes bytes in and takes bytes out. Notifications for
-// calls are collected as events, which the owner dispatches after it has released its lock. Not
-// thread-safe.
+// calls are collected as events, which the owner dispatches later. Not thread-safe.
 class ClientSession {
  public:
-  // `authority` is sent as the :authority header. For `is_urgent`, see ClientConnectionOptions.
-  explicit ClientSession(std::string authority, bool is_urgent = false);
+  struct Options {
+    bool is_urgent;  // See ClientConnectionOptions.
+    bool uses_tls;
+  };
+
+  // `authority` is sent as the :authority header.
+  explicit ClientSession(std::string authority, const Options& options = {});
   // All calls must have ended.
   ~ClientSession();
   ClientSession(const ClientSession&) = delete;
@@ -48,10 +52,11 @@ class ClientSession {
   // Returns false if the session no longer accepts calls, in which case the caller must use another
   // connection.
   bool Start(const std::shared_ptr<ClientCall>& call);
-  // Resumes sending the call's request messages.
-  void Resume(ClientCall* call);
-  // Ends calls that were cancelled or are past their deadline.
-  void EndOverdue(TimePoint now);
+  // Resumes sending the request messages of the call with that stream id.
+  void Resume(int32_t id);
+  // Ends calls that were cancelled or are past their deadline. Returns true if any of the
+  // remaining calls needs polling.
+  bool EndOverdue(TimePoint now);
   void Ping();
   // Called when the connection is gone. Fails all calls.
   void Close(const grpc::Status& cause);
@@ -80,6 +85,7 @@ class ClientSession {
   void End(int32_t id, CallEnd end);
 
   const std::string authority_;
+  const std::string_view scheme_;
   Nghttp2Session http_;
   bool settings_received_ = false;
   bool is_failed_ = false;

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/mutex.h"
-#include "net/grpc/client/socket.h"
+#include "net/dns.h"
 
 namespace vectron::net {
 

@@ -1,0 +1,164 @@
+#include "net/event_loop.h"
+
+#include <fmt/format.h>
+
+#include <boost/asio/executor_work_guard.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/post.hpp>
+#include <exception>
+#include <utility>
+
+#include "base/check.h"
+#include "base/logging.h"
+
+namespace vectron::net {
+namespace {
+
+// Tasks post further tasks. This many generations run before the sockets are polled again, which is
+// enough to take a request from its arrival to its response.
+constexpr int kTaskBatchesPerTurn = 4;
+
+thread_local const EventLoop* this_loop = nullptr;
+
+}  // namespace
+
+StatusOr<std::unique_ptr<EventLoop>> EventLoop::Start(const Options& options) {
+  try {
+    return std::unique_ptr<EventLoop>(new EventLoop(options));
+  } catch (const std::exception& error) {
+    return Internal(fmt::format("cannot start event loop {}: {}", options.name, error.what()));
+  }
+}
+
+EventLoop::EventLoop(const Options& options)
+    : options_(options),
+      io_(std::make_unique<boost::asio::io_context>(/*concurrency_hint=*/1)),
+      timer_(std::in_place, this, [this](TimePoint) { RunDelayed(); }),
+      thread_(options.name, options.priority, [this] { Run(); }) {}
+
+EventLoop::~EventLoop() { Stop(); }
+
+bool EventLoop::IsThisThread() const { return this_loop == this; }
+
+bool EventLoop::Post(Task task) {
+  {
+    MutexLock lock(mutex_);
+    if (is_stopped_) return false;
+    tasks_.push_back(std::move(task));
+    if (std::exchange(is_awake_, true)) return true;
+  }
+  boost::asio::post(*io_, [this] { RunTasks(); });
+  return true;
+}
+
+bool EventLoop::PostAfter(Duration delay, Task task) {
+  return Post([this, when = SystemClock().Now() + delay, task = std::move(task)]() mutable {
+    if (!timer_.has_value()) return;
+    delayed_.emplace(when, std::move(task));
+    timer_->Set(delayed_.begin()->first);
+  });
+}
+
+bool EventLoop::Dispatch(Task task) {
+  if (!IsThisThread()) return Post(std::move(task));
+  task();
+  return true;
+}
+
+void EventLoop::RunAndWait(absl::FunctionRef<void()> task) {
+  VECTRON_CHECK(!IsThisThread());
+  bool is_done = false;
+  if (!Post([task] { task(); })) return;
+  const bool is_posted = Post([&] {
+    MutexLock lock(mutex_);
+    is_done = true;
+    changed_.NotifyAll();
+  });
+  MutexLock lock(mutex_);
+  while (is_posted && !is_done) changed_.Wait(mutex_);
+}
+
+void EventLoop::ForEachConnection(absl::FunctionRef<void(Connection&)> visit) {
+  RunAndWait([&] {
+    for (const auto& connection : Connections()) visit(*connection);
+  });
+}
+
+void EventLoop::WaitForConnections(TimePoint deadline) {
+  MutexLock lock(mutex_);
+  while (!connections_.empty() && SystemClock().Now() < deadline) {
+    changed_.WaitFor(mutex_, deadline - SystemClock().Now());
+  }
+}
+
+void EventLoop::Stop() {
+  Post([this] { io_->stop(); });
+  thread_.Join();
+}
+
+void EventLoop::Add(std::shared_ptr<Connection> connection) {
+  MutexLock lock(mutex_);
+  connections_.insert(std::move(connection));
+}
+
+void EventLoop::Remove(const std::shared_ptr<Connection>& connection) {
+  MutexLock lock(mutex_);
+  connections_.erase(connection);
+  if (connections_.empty()) changed_.NotifyAll();
+}
+
+std::vector<std::shared_ptr<Connection>> EventLoop::Connections() {
+  MutexLock lock(mutex_);
+  return {connections_.begin(), connections_.end()};
+}
+
+void EventLoop::Run() {
+  this_loop = this;
+  const auto work = boost::asio::make_work_guard(*io_);
+  while (!io_->stopped()) RunGuarded([this] { io_->run(); });
+  timer_.reset();
+  delayed_.clear();
+  // Callbacks that run during shutdown may post more tasks and open more connections.
+  for (;;) {
+    io_->restart();
+    for (const auto& connection : Connections()) connection->Close();
+    RunGuarded([this] { io_->poll(); });
+    MutexLock lock(mutex_);
+    is_stopped_ = !is_awake_ && connections_.empty();
+    if (is_stopped_) return;
+  }
+}
+
+void EventLoop::RunGuarded(absl::FunctionRef<void()> work) const {
+  if (!options_.survives_exceptions) return work();
+  try {
+    work();
+  } catch (const std::exception& error) {
+    VECTRON_LOG_ERROR("uncaught exception in event loop {}: {}", options_.name, error.what());
+  }
+}
+
+void EventLoop::RunTasks() {
+  for (int batch = 0;; ++batch) {
+    {
+      MutexLock lock(mutex_);
+      is_awake_ = !tasks_.empty();
+      if (!is_awake_) return;
+      if (batch == kTaskBatchesPerTurn) break;
+      std::swap(running_, tasks_);
+    }
+    for (Task& task : running_) RunGuarded([&] { std::exchange(task, nullptr)(); });
+    running_.clear();
+  }
+  boost::asio::post(*io_, [this] { RunTasks(); });
+}
+
+void EventLoop::RunDelayed() {
+  const TimePoint now = SystemClock().Now();
+  while (!delayed_.empty() && delayed_.begin()->first <= now) {
+    Post(std::move(delayed_.extract(delayed_.begin()).mapped()));
+  }
+  if (!delayed_.empty()) timer_->Set(delayed_.begin()->first);
+}
+
+}  // namespace vectron::net

@@ -1,0 +1,114 @@
+#pragma once
+
+#include <absl/container/flat_hash_set.h>
+#include <absl/functional/any_invocable.h>
+#include <absl/functional/function_ref.h>
+
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
+#include "base/thread.h"
+#include "net/timer.h"
+
+namespace boost::asio {
+class io_context;
+}
+
+namespace vectron::net {
+
+// A connection of any protocol. Its loop owns it while it is open. Loop thread only.
+class Connection : public std::enable_shared_from_this<Connection> {
+ public:
+  virtual ~Connection() = default;
+
+  // Closes gracefully. A server connection first finishes its current requests.
+  virtual void Drain() { Close(); }
+  // Closes immediately and removes the connection from its loop. Idempotent.
+  virtual void Close() = 0;
+
+ protected:
+  template <typename Derived>
+  static std::shared_ptr<Derived> Shared(Derived* self) {
+    return std::static_pointer_cast<Derived>(self->shared_from_this());
+  }
+};
+
+// An Asio io_context and the one thread that runs it. All I/O of a connection happens on its loop's
+// thread, and other threads reach it with Post. Thread-safe, except where noted.
+class EventLoop {
+ public:
+  using Task = absl::AnyInvocable<void()>;
+
+  struct Options {
+    std::string name;
+    ThreadPriority priority = ThreadPriority::kNormal;
+    // Log an exception (most likely out of memory) and lose that one event, instead of terminating.
+    bool survives_exceptions = false;
+  };
+
+  // Returns INTERNAL if the loop's file descriptors cannot be created.
+  static StatusOr<std::unique_ptr<EventLoop>> Start(const Options& options);
+  // Stops the loop if it is still running.
+  ~EventLoop();
+  EventLoop(const EventLoop&) = delete;
+  EventLoop& operator=(const EventLoop&) = delete;
+
+  // Runs `task` on the loop thread, in posting order. The task must not block. Tasks that are
+  // posted together share one wake-up. If the loop has stopped, drops the task and returns false.
+  bool Post(Task task);
+  bool PostAfter(Duration delay, Task task);
+  // Like Post, but runs `task` immediately if called on the loop thread.
+  bool Dispatch(Task task);
+  bool IsThisThread() const;
+
+  // These methods block, so they must not be called on the loop thread.
+
+  // Like Post, but returns after the task has run.
+  void RunAndWait(absl::FunctionRef<void()> task);
+  void ForEachConnection(absl::FunctionRef<void(Connection&)> visit);
+  // Returns when all connections have closed, or at `deadline`.
+  void WaitForConnections(TimePoint deadline);
+  // Closes all connections, runs posted tasks, drops delayed tasks, and joins the thread.
+  // Idempotent.
+  void Stop();
+
+  // Loop thread only.
+  void Add(std::shared_ptr<Connection> connection);
+  void Remove(const std::shared_ptr<Connection>& connection);
+
+  boost::asio::io_context& io() { return *io_; }
+
+ private:
+  explicit EventLoop(const Options& options);
+
+  void Run();
+  void RunGuarded(absl::FunctionRef<void()> work) const;
+  void RunTasks();
+  void RunDelayed();
+  std::vector<std::shared_ptr<Connection>> Connections();
+
+  const Options options_;
+  const std::unique_ptr<boost::asio::io_context> io_;
+
+  Mutex mutex_;
+  CondVar changed_;
+  std::vector<Task> tasks_ ABSL_GUARDED_BY(mutex_);
+  bool is_awake_ ABSL_GUARDED_BY(mutex_) = false;  // RunTasks is queued or running.
+  bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
+  absl::flat_hash_set<std::shared_ptr<Connection>> connections_ ABSL_GUARDED_BY(mutex_);
+
+  // Accessed only by the loop thread.
+  std::vector<Task> running_;
+  std::multimap<TimePoint, Task> delayed_;
+  std::optional<Timer> timer_;  // For `delayed_`. Empty once the loop is stopping.
+
+  Thread thread_;  // Declared last because it uses the other members.
+};
+
+}  // namespace vectron::net

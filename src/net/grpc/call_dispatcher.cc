@@ -1,0 +1,92 @@
+#include "net/grpc/call_dispatcher.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "net/grpc/status.h"
+
+namespace vectron::net {
+namespace {
+
+constexpr int kCallEventsPerTurn = 256;
+// Decoding runs at about 1 GB/s, so a larger message would delay other calls by tens of
+// microseconds.
+constexpr size_t kLargeBytes = 64 << 10;
+
+class UnknownMethod final : public CallHandler {
+ public:
+  void OnStart(ServerCall* call) override {
+    call->Finish(ToGrpcStatus(MakeError(
+        Reason::kUnknownRoute, fmt::format("unknown method {}", call->method().substr(0, 256)))));
+  }
+  void OnRead(bool /*ok*/, bool /*may_run_inline*/) override {}
+};
+
+}  // namespace
+
+void CallDispatcher::Add(const CallEvent& event) {
+  events_.push_back(event);
+  Schedule();
+}
+
+void CallDispatcher::Schedule() {
+  if (!std::exchange(is_scheduled_, true)) loop_.Post([this] { DeliverEvents(); });
+}
+
+void CallDispatcher::DeliverEvents() {
+  // Events that the handlers generate are dispatched too, up to the limit.
+  for (int delivered = 0; delivered < kCallEventsPerTurn && !events_.empty(); ++delivered) {
+    const CallEvent event = events_.front();
+    events_.pop_front();
+    DeliverEvent(event);
+  }
+  DeliverMessages();
+  is_scheduled_ = false;
+  if (!events_.empty()) Schedule();
+}
+
+void CallDispatcher::DeliverEvent(const CallEvent& event) {
+  switch (event.kind) {
+    case CallEvent::Kind::kAccepted:
+      return Serve(event.call);
+    case CallEvent::Kind::kRead:
+      return messages_.push_back({event.call, true});
+    case CallEvent::Kind::kReadFailed:
+      return messages_.push_back({event.call, false});
+    case CallEvent::Kind::kWritten:
+      return event.call->OnWritten(true);
+    case CallEvent::Kind::kWriteFailed:
+      return event.call->OnWritten(false);
+    case CallEvent::Kind::kClosed:
+      return event.call->OnClosed();
+    case CallEvent::Kind::kAborted:
+      return event.call->OnAborted();
+  }
+}
+
+void CallDispatcher::Serve(ServerCall* call) {
+  const auto method = methods_.find(std::string_view(call->method()));
+  if (method == methods_.end()) return call->Serve(std::make_shared<UnknownMethod>());
+  call->Serve((*method->second)());
+}
+
+void CallDispatcher::DeliverMessages() {
+  for (size_t i = 0; i < messages_.size(); ++i) {
+    const Message message = messages_[i];
+    if (message.ok && message.call->ReadBytes() > kLargeBytes &&
+        decode_pool_.TrySubmit(
+            [call = message.call] { call->DeliverRead(true, /*may_run_inline=*/false); })) {
+      continue;
+    }
+    if (i + 1 < messages_.size()) {
+      message.call->DeliverRead(message.ok, /*may_run_inline=*/false);
+    } else {
+      // The last handler may do its work inline, so it runs after the flushes that are scheduled.
+      loop_.Post([message] { message.call->DeliverRead(message.ok, /*may_run_inline=*/true); });
+    }
+  }
+  messages_.clear();
+}
+
+}  // namespace vectron::net

@@ -1,0 +1,82 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "base/clock.h"
+#include "net/event_loop.h"
+#include "net/stream.h"
+#include "net/timer.h"
+
+namespace vectron::net {
+
+// Moves bytes between a Stream and an HTTP/2 session, and provides a periodic tick. The base of the
+// gRPC server and client connections. Loop thread only.
+class Http2Transport : public Connection {
+ public:
+  void Close() final { Fail("the connection was lost"); }
+
+ protected:
+  // The ALPN name of HTTP/2.
+  static constexpr const char* kProtocol = "h2";
+
+  Http2Transport(EventLoop* loop, std::unique_ptr<Stream> stream);
+
+  // Adds the connection to its loop and starts ticking. `timeout` is the shortest one that OnTick
+  // checks.
+  void Open(Duration timeout);
+  // Starts reading and writing, or fails the connection if `handshake` is an error.
+  void OnHandshake(const Status& handshake);
+  // Sends the session's output after the loop's current tasks, so that their frames share a write.
+  void ScheduleFlush();
+  // Makes the next tick come after about `period`, if that is shorter than usual.
+  void ScheduleTick(Duration period);
+  // Continues on `loop`, starting with OnMoved. Call only from OnReceived.
+  void MoveTo(EventLoop* loop) { next_loop_ = loop; }
+  // Closes the connection, unless it is already closed.
+  void Fail(std::string_view cause);
+
+  virtual void OnReceived(std::string_view bytes) = 0;
+  // Appends pending frames until `out` holds `bytes_max` or slightly more.
+  virtual void TakeOutput(size_t bytes_max, std::string* out) = 0;
+  // Called after TakeOutput. `is_idle` means that everything has been written.
+  virtual void OnFlushed(bool is_idle) = 0;
+  // While this is true and a write is pending, the transport stops reading.
+  virtual bool IsCongested() const { return false; }
+  // Data that arrived before `now` has been read. See Timer.
+  virtual void OnTick(TimePoint now) = 0;
+  virtual void OnMoved() {}
+  // Called exactly once. No other callback follows.
+  virtual void OnClosed(std::string_view cause) = 0;
+
+  bool is_open() const { return stream_ != nullptr; }
+  Stream& stream() const { return *stream_; }
+  EventLoop& loop() const { return *loop_; }
+  // Returns true if data has arrived since the last call.
+  bool TakeReceivedFlag() { return std::exchange(received_data_, false); }
+
+ private:
+  void AddToLoop();
+  void Read();
+  void Flush();
+  void Write();
+  void Move();
+
+  EventLoop* loop_;
+  EventLoop* next_loop_ = nullptr;
+  std::unique_ptr<Stream> stream_;  // Null after the connection has closed.
+  std::optional<Timer> timer_;
+  Duration tick_period_{};
+
+  std::unique_ptr<char[]> input_;  // Null until the handshake has finished.
+  bool is_reading_ = false;
+  bool received_data_ = false;
+  std::string output_;  // Not empty while a write is pending.
+  size_t written_bytes_ = 0;
+  bool is_flush_scheduled_ = false;
+};
+
+}  // namespace vectron::net

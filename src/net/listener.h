@@ -1,0 +1,64 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+
+#include "base/error.h"
+#include "net/event_loop.h"
+#include "net/stream.h"
+
+namespace vectron::net {
+
+struct ListenerOptions {
+  std::string listen;  // HOST:PORT or [V6]:PORT. Port 0 picks a free port.
+  size_t connections_max = 4'096;
+  // How many connections over the limit stay open so that their clients can read the error. Any
+  // others are closed immediately.
+  size_t refused_connections_max = 64;
+  // How long sent data may remain unacknowledged before the connection is dropped
+  // (TCP_USER_TIMEOUT). 0 means the system default.
+  std::chrono::milliseconds unacknowledged_max{0};
+  // Called on the loop thread for every connection over the limit.
+  std::function<void()> on_refused = [] {};
+};
+
+// Accepts TCP connections on an EventLoop and limits how many are open. Backs off when the process
+// is out of file descriptors. Thread-safe, but must not be stopped or destroyed on the loop thread.
+class Listener {
+ public:
+  // Called on the loop thread. `admission` is TOO_MANY_CONNECTIONS for a connection over the limit,
+  // which the server should report to the client before it closes the stream.
+  using OnAccept = std::function<void(std::unique_ptr<Stream> stream, const Status& admission)>;
+
+  // Listens on every address that the host name resolves to. Returns INVALID_ARGUMENT for a
+  // malformed address, and UNAVAILABLE, with the address and the cause, if listening fails. Stop
+  // the listener before `loop`, and destroy it first.
+  static StatusOr<std::unique_ptr<Listener>> Start(ListenerOptions options, EventLoop* loop,
+                                                   OnAccept on_accept);
+  ~Listener();
+  Listener(const Listener&) = delete;
+  Listener& operator=(const Listener&) = delete;
+
+  // Closes the listening sockets. `on_accept` is not called afterwards. Idempotent.
+  void Stop();
+
+  // HOST:PORT, with the port that was actually bound.
+  const std::string& address() const { return address_; }
+  uint16_t port() const { return port_; }
+  // Open connections, including refused ones.
+  size_t connection_count() const;
+
+ private:
+  class State;
+
+  Listener(std::shared_ptr<State> state, std::string address, uint16_t port);
+
+  const std::shared_ptr<State> state_;
+  const std::string address_;
+  const uint16_t port_;
+};
+
+}  // namespace vectron::net

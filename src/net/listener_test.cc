@@ -1,0 +1,125 @@
+#include "net/listener.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+#include <sys/resource.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include <atomic>
+#include <ctime>
+
+#include "net/testing/eventually.h"
+#include "net/testing/raw_connection.h"
+
+namespace vectron::net {
+namespace {
+
+using std::chrono::milliseconds;
+using ::testing::HasSubstr;
+using vectron::testing::Connect;
+using vectron::testing::Eventually;
+using vectron::testing::PortOf;
+
+// Keeps the streams that its listeners accept.
+class ListenerTest : public ::testing::Test {
+ protected:
+  ~ListenerTest() override {
+    loop_->RunAndWait([&] { streams_.clear(); });
+  }
+
+  StatusOr<std::unique_ptr<Listener>> Listen(const ListenerOptions& options) {
+    return Listener::Start(options, loop_.get(),
+                           [this](std::unique_ptr<Stream> stream, const Status& admission) {
+                             streams_.push_back(std::move(stream));
+                             ++(admission.ok() ? admitted_ : refused_);
+                           });
+  }
+
+  const std::unique_ptr<EventLoop> loop_ = *EventLoop::Start({.name = "test"});
+  std::vector<std::unique_ptr<Stream>> streams_;
+  std::atomic<int> admitted_ = 0;
+  std::atomic<int> refused_ = 0;
+};
+
+TEST_F(ListenerTest, EnforcesConnectionLimitAndAdmitsAgainAfterClose) {
+  std::atomic<int> over_limit = 0;
+  const auto listener = *Listen({.listen = "127.0.0.1:0",
+                                 .connections_max = 3,
+                                 .refused_connections_max = 1,
+                                 .on_refused = [&] { ++over_limit; }});
+  std::vector<OwnedFd> clients;
+  for (int i = 0; i < 5; ++i) clients.push_back(Connect(listener->port()));
+  char byte = 0;
+  EXPECT_EQ(recv(clients.back().get(), &byte, 1, 0), 0) << "the fifth is closed immediately";
+  EXPECT_EQ(admitted_, 3);
+  EXPECT_EQ(refused_, 1);
+  EXPECT_EQ(over_limit, 2);
+
+  loop_->RunAndWait([&] { streams_.front().reset(); });
+  const OwnedFd sixth = Connect(listener->port());
+  EXPECT_TRUE(Eventually([&] { return admitted_ == 4; }));
+  EXPECT_EQ(over_limit, 2);
+  listener->Stop();
+  EXPECT_FALSE(Connect(listener->port()));
+}
+
+TEST_F(ListenerTest, ListensOnIpv4Ipv6AndHostNames) {
+  for (const std::string host : {"127.0.0.1", "localhost", "0.0.0.0", "[::]", "[::1]"}) {
+    auto listener = Listen({.listen = host + ":0"});
+    if (!listener.ok() && host.front() == '[') continue;  // This machine has no IPv6.
+    ASSERT_TRUE(listener.ok()) << listener.status();
+    const std::string address = (*listener)->address();
+    EXPECT_EQ(address.substr(0, host.size() + 1), host + ":");
+    EXPECT_NE(PortOf(address), 0);
+    if (host != "[::1]") {
+      EXPECT_TRUE(Connect(PortOf(address))) << address;
+    }
+    // A second listener cannot bind the same port.
+    const auto taken = Listen({.listen = address});
+    EXPECT_EQ(ReasonOf(taken.status()), Reason::kUnavailable);
+    EXPECT_THAT(std::string(taken.status().message()), HasSubstr(address));
+    EXPECT_THAT(std::string(taken.status().message()), HasSubstr("in use"));
+  }
+}
+
+TEST_F(ListenerTest, RejectsInvalidAddresses) {
+  for (const char* listen :
+       {"nowhere", "", ":1", "127.0.0.1:", "127.0.0.1:65536", "127.0.0.1:x", "::1:5", "[::1:5"}) {
+    EXPECT_EQ(ReasonOf(Listen({.listen = listen}).status()), Reason::kInvalidArgument) << listen;
+  }
+  EXPECT_EQ(ReasonOf(Listen({.listen = "no-such-host.invalid:1"}).status()), Reason::kUnavailable);
+}
+
+TEST_F(ListenerTest, BacksOffWhenOutOfFileDescriptors) {
+  auto listener = Listen({.listen = "127.0.0.1:0"});
+  ASSERT_TRUE(listener.ok()) << listener.status();
+  const OwnedFd client = Connect(PortOf((*listener)->address()));
+  ASSERT_TRUE(Eventually([&] { return admitted_ == 1; }));
+
+  rlimit before{};
+  ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &before), 0);
+  OwnedFd waiting(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
+  // Use up every descriptor below the limit.
+  std::vector<OwnedFd> fill;
+  do {
+    fill.emplace_back(dup(waiting.get()));
+  } while (fill.back().get() < waiting.get());
+  rlimit none = before;
+  none.rlim_cur = static_cast<rlim_t>(fill.back().get()) + 1;
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &none), 0);
+  sockaddr_in to{};
+  to.sin_family = AF_INET;
+  to.sin_port = htons(PortOf((*listener)->address()));
+  to.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+  ASSERT_EQ(connect(waiting.get(), reinterpret_cast<sockaddr*>(&to), sizeof(to)), 0);
+  const std::clock_t cpu_before = std::clock();
+  SleepUntil(SystemClock().Now() + milliseconds(400));
+  const double cpu_seconds = static_cast<double>(std::clock() - cpu_before) / CLOCKS_PER_SEC;
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &before), 0);
+  EXPECT_LT(cpu_seconds, 0.1);
+  EXPECT_TRUE(Eventually([&] { return admitted_ == 2; }));
+}
+
+}  // namespace
+}  // namespace vectron::net

@@ -1,0 +1,184 @@
+#include "net/stream.h"
+
+#include <fcntl.h>
+#include <fmt/format.h>
+#include <unistd.h>
+
+#include <array>
+#include <boost/asio/bind_executor.hpp>
+#include <boost/asio/io_context.hpp>
+#include <boost/asio/ip/tcp.hpp>
+#include <boost/asio/ssl/error.hpp>
+#include <boost/asio/ssl/stream.hpp>
+#include <optional>
+#include <utility>
+
+namespace vectron::net {
+namespace {
+
+namespace asio = boost::asio;
+using asio::ip::tcp;
+using ErrorCode = boost::system::error_code;
+
+Status IoStatus(const ErrorCode& error) {
+  return error ? MakeError(Reason::kUnavailable, error.message()) : OkStatus();
+}
+
+Status ReadStatus(const ErrorCode& error) {
+  // HTTP/1.1 and HTTP/2 delimit their messages, so a missing close_notify hides no truncation.
+  const bool is_end = error == asio::error::eof || error == asio::ssl::error::stream_truncated;
+  return is_end ? OkStatus() : IoStatus(error);
+}
+
+}  // namespace
+
+// Pending operations keep the state alive after the stream is destroyed.
+struct Stream::State : std::enable_shared_from_this<State> {
+  explicit State(EventLoop* owner) : loop(owner), socket(owner->io()) {}
+
+  void SetOptions() {
+    ErrorCode ignored;
+    socket.set_option(tcp::no_delay(true), ignored);
+    fcntl(socket.native_handle(), F_SETFD, FD_CLOEXEC);
+  }
+  // Closes `descriptor` on failure.
+  Status Assign(int descriptor, const tcp& protocol) {
+    ErrorCode error;
+    socket.assign(protocol, descriptor, error);
+    if (error) close(descriptor);
+    return IoStatus(error);
+  }
+  auto Completion(Status (*to_status)(const ErrorCode&), IoDone done) {
+    return [self = shared_from_this(), to_status, done = std::move(done)](ErrorCode error,
+                                                                          size_t bytes) mutable {
+      if (self->is_open) done(to_status(error), bytes);
+    };
+  }
+  // ssl::stream has internal timers, which stay on the loop of the handshake after MoveTo. Binding
+  // the handler makes every step of an operation run on the current loop regardless.
+  template <typename Handler>
+  auto OnLoop(Handler handler) {
+    return asio::bind_executor(loop->io().get_executor(), std::move(handler));
+  }
+
+  EventLoop* loop;
+  std::shared_ptr<void> slot;
+  tcp::socket socket;
+  std::optional<asio::ssl::stream<tcp::socket&>> tls;
+  bool is_open = true;
+};
+
+Stream::Stream(EventLoop* loop) : state_(std::make_shared<State>(loop)) {}
+
+StatusOr<std::unique_ptr<Stream>> Stream::Adopt(EventLoop* loop, int socket, bool is_ipv6,
+                                                std::shared_ptr<void> slot) {
+  auto stream = std::make_unique<Stream>(loop);
+  VECTRON_RETURN_IF_ERROR(stream->state_->Assign(socket, is_ipv6 ? tcp::v6() : tcp::v4()));
+  stream->state_->SetOptions();
+  stream->state_->slot = std::move(slot);
+  return stream;
+}
+
+Stream::~Stream() {
+  ErrorCode ignored;
+  state_->is_open = false;
+  state_->socket.close(ignored);
+  state_->slot = nullptr;
+}
+
+void Stream::Connect(const std::string& ip, uint16_t port, Done done) {
+  ErrorCode error;
+  const tcp::endpoint to(asio::ip::make_address(ip, error), port);
+  if (!error) state_->socket.open(to.protocol(), error);
+  auto completion = [state = state_, done = std::move(done)](ErrorCode result) mutable {
+    if (state->is_open) done(IoStatus(result));
+  };
+  if (error) {
+    state_->loop->Post(
+        [completion = std::move(completion), error]() mutable { completion(error); });
+    return;
+  }
+  state_->SetOptions();
+  state_->socket.async_connect(to, std::move(completion));
+}
+
+void Stream::Handshake(const TlsContext* tls, const char* protocol, const std::string& server_name,
+                       Done done) {
+  if (tls == nullptr) return done(OkStatus());
+  SSL* const ssl = tls->NewSession(protocol, server_name);
+  if (ssl == nullptr) return done(MakeError(Reason::kUnavailable, "cannot create a TLS session"));
+  state_->tls.emplace(state_->socket, ssl);
+  state_->tls->async_handshake(
+      server_name.empty() ? asio::ssl::stream_base::server : asio::ssl::stream_base::client,
+      [state = state_, ssl, done = std::move(done)](ErrorCode error) mutable {
+        if (!state->is_open) return;
+        if (!error) return done(OkStatus());
+        const auto verdict = SSL_get_verify_result(ssl);
+        done(MakeError(
+            Reason::kUnavailable,
+            "TLS handshake failed: " +
+                (verdict == X509_V_OK ? error.message() : X509_verify_cert_error_string(verdict))));
+      });
+}
+
+void Stream::ReadSome(std::span<char> buffer, IoDone done) {
+  const asio::mutable_buffer into(buffer.data(), buffer.size());
+  auto completion = state_->Completion(ReadStatus, std::move(done));
+  if (!state_->tls) return state_->socket.async_read_some(into, std::move(completion));
+  state_->tls->async_read_some(into, state_->OnLoop(std::move(completion)));
+}
+
+void Stream::WriteSome(std::string_view first, std::string_view second, IoDone done) {
+  const std::array<asio::const_buffer, 2> from = {asio::buffer(first), asio::buffer(second)};
+  auto completion = state_->Completion(IoStatus, std::move(done));
+  if (!state_->tls) return state_->socket.async_write_some(from, std::move(completion));
+  state_->tls->async_write_some(from, state_->OnLoop(std::move(completion)));
+}
+
+void Stream::ShutdownSend() {
+  auto shut_down = [state = state_](ErrorCode ignored) {
+    state->socket.shutdown(tcp::socket::shutdown_send, ignored);
+  };
+  if (!state_->tls) return shut_down({});
+  // async_shutdown sends close_notify and then waits for the peer's, which would compete with
+  // ReadSome. It skips the wait if the peer's seems to have arrived already.
+  SSL* const ssl = state_->tls->native_handle();
+  const int before = SSL_get_shutdown(ssl);
+  SSL_set_shutdown(ssl, before | SSL_RECEIVED_SHUTDOWN);
+  state_->tls->async_shutdown(state_->OnLoop(std::move(shut_down)));
+  SSL_set_shutdown(ssl, before | SSL_SENT_SHUTDOWN);
+}
+
+// Closing a socket with unread data sends a reset, which can overtake what was sent before.
+bool Stream::NeedsShutdown() const {
+  ErrorCode ignored;
+  return state_->tls.has_value() || state_->socket.available(ignored) > 0;
+}
+
+Status Stream::MoveTo(EventLoop* loop) {
+  ErrorCode error;
+  const tcp protocol = state_->socket.local_endpoint(error).protocol();
+  const int descriptor = state_->socket.release(error);
+  if (error) return IoStatus(error);
+  state_->loop = loop;
+  state_->socket = tcp::socket(loop->io());
+  return state_->Assign(descriptor, protocol);
+}
+
+std::string Stream::LocalIp() const {
+  ErrorCode error;
+  const tcp::endpoint local = state_->socket.local_endpoint(error);
+  return error ? "" : local.address().to_string();
+}
+
+std::string Stream::PeerAddress() const {
+  ErrorCode error;
+  const tcp::endpoint peer = state_->socket.remote_endpoint(error);
+  if (error) return "";
+  const std::string ip = peer.address().to_string();
+  return fmt::format("{}:{}", peer.address().is_v6() ? "[" + ip + "]" : ip, peer.port());
+}
+
+int Stream::native_handle() const { return state_->socket.native_handle(); }
+
+}  // namespace vectron::net

@@ -1,0 +1,33 @@
+#pragma once
+
+#include <absl/functional/any_invocable.h>
+
+#include <memory>
+
+#include "base/clock.h"
+
+namespace vectron::net {
+
+class EventLoop;
+
+// A timer on an EventLoop. Postponing or cancelling it makes no system call, so it may be set for
+// every request. It must be used and destroyed on the loop thread. The callback may destroy it.
+class Timer {
+ public:
+  // `on_expiry` gets the deadline, not the current time. The loop has polled its sockets since that
+  // deadline, so comparing timeouts against it does not blame a peer for a busy loop.
+  Timer(EventLoop* loop, absl::AnyInvocable<void(TimePoint deadline)> on_expiry);
+  ~Timer();
+  Timer(const Timer&) = delete;
+  Timer& operator=(const Timer&) = delete;
+
+  // Replaces the previous deadline. The timer fires once.
+  void Set(TimePoint deadline);
+  void Cancel() { Set(TimePoint::max()); }
+
+ private:
+  struct State;
+  const std::shared_ptr<State> state_;
+};
+
+}  // namespace vectron::net

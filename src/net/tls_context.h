@@ -1,0 +1,48 @@
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/error.h"
+#include "base/mutex.h"
+
+struct ssl_st;
+namespace boost::asio::ssl {
+class context;
+}
+
+namespace vectron::net {
+
+// Certificates and keys, as PEM text.
+struct TlsCredentials {
+  // This side's certificate, followed by any intermediates. Optional for a client.
+  std::string certificate_chain;
+  std::string private_key;  // Must not be encrypted.
+  // The authorities that may sign the other side's certificate. If empty, the system's are used.
+  std::string trusted_roots;
+  // A server rejects clients without a certificate from `trusted_roots`, which must then be set.
+  bool requires_client_certificate = false;
+};
+
+// The TLS configuration of servers, clients or both. It allows TLS 1.2 and later. Sessions are not
+// resumed, so every connection is verified against the current credentials. Thread-safe.
+class TlsContext {
+ public:
+  // Returns INVALID_ARGUMENT if a part cannot be parsed or the key does not match the certificate.
+  static StatusOr<std::shared_ptr<TlsContext>> Make(const TlsCredentials& credentials);
+
+  // Replaces the credentials for new connections. Fails like Make, and then changes nothing.
+  Status Reload(const TlsCredentials& credentials);
+
+  // Used by Stream, which takes ownership of the result. `protocol` is an ALPN name and must be a
+  // string literal. An empty `server_name` creates the server side. Returns null on failure.
+  ssl_st* NewSession(const char* protocol, const std::string& server_name) const;
+
+ private:
+  TlsContext() = default;
+
+  mutable Mutex mutex_;
+  std::shared_ptr<boost::asio::ssl::context> current_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace vectron::net
