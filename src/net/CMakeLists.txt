@@ -49,3 +49,11 @@ vectron_test(grpc_server_test
 vectron_test(grpc_client_test
   SOURCES grpc/client/client_channel_test.cc
   DEPS vectron_net OpenSSL::SSL)
+
+if(VECTRON_BUILD_TESTS)
+  add_executable(grpc_interop_server testing/interop_server.cc)
+  vectron_precompile(grpc_interop_server COLD SOURCES testing/interop_server.cc)
+  target_link_libraries(grpc_interop_server PRIVATE vectron_net OpenSSL::SSL)
+  set_target_properties(grpc_interop_server PROPERTIES
+    RUNTIME_OUTPUT_DIRECTORY "${CMAKE_BINARY_DIR}/tests")
+endif()

@@ -1,0 +1,110 @@
+// The server for tests/integration/test_grpc_interop.py. Usage: grpc_interop_server plaintext|tls
+//
+// Prints its address, and with TLS its root certificate, and then serves until its standard input
+// closes. Messages are plain bytes, so that no generated code is needed.
+
+#include <atomic>
+#include <cstdio>
+#include <deque>
+#include <functional>
+#include <iostream>
+#include <sstream>
+#include <string>
+#include <utility>
+
+#include "net/grpc/grpc_server.h"
+#include "net/testing/certificates.h"
+
+namespace vectron::net {
+namespace {
+
+struct Script {
+  size_t received_bytes = 0;
+  std::deque<std::string> responses;
+  grpc::Status status;
+};
+// Called with each request message, and with null at the end of the request.
+using Step = std::function<void(const std::string* request, Script* script)>;
+
+std::atomic<int> cancelled_count{0};
+
+// Alternates between reading one request and writing the responses that `step` produces for it.
+class ScriptedHandler final : public CallHandler {
+ public:
+  explicit ScriptedHandler(Step step) : step_(std::move(step)) {}
+
+  void OnStart(ServerCall* call) override {
+    call_ = call;
+    call_->Read(&request_);
+  }
+  void OnRead(bool ok, bool /*may_run_inline*/) override {
+    has_ended_ = !ok;
+    if (ok) script_.received_bytes += request_.size();
+    step_(ok ? &request_ : nullptr, &script_);
+    OnWritten(true);
+  }
+  void OnWritten(bool ok) override {
+    if (ok && !script_.responses.empty()) {
+      std::string response = std::move(script_.responses.front());
+      script_.responses.pop_front();
+      return call_->Write(std::move(response));
+    }
+    if (!ok || has_ended_ || !script_.status.ok()) return call_->Finish(script_.status);
+    call_->Read(&request_);
+  }
+  void OnCancelled() override { ++cancelled_count; }
+
+ private:
+  const Step step_;
+  ServerCall* call_ = nullptr;
+  std::string request_;
+  Script script_;
+  bool has_ended_ = false;
+};
+
+class InteropService final : public Service {
+ public:
+  InteropService() : Service("test.Interop") {
+    Add("Echo", [](const std::string* request, Script* script) {
+      if (request != nullptr) script->responses.push_back(*request);
+    });
+    Add("TotalSize", [](const std::string* request, Script* script) {
+      if (request == nullptr) script->responses.push_back(std::to_string(script->received_bytes));
+    });
+    // The request lists the sizes of the responses.
+    Add("Generate", [](const std::string* request, Script* script) {
+      std::istringstream sizes(request == nullptr ? "" : *request);
+      for (size_t size = 0; sizes >> size;) script->responses.emplace_back(size, '\0');
+    });
+    // The request is one byte with the status code, followed by the message.
+    Add("Fail", [](const std::string* request, Script* script) {
+      if (request == nullptr) return;
+      script->status = {static_cast<grpc::StatusCode>(request->at(0)), request->substr(1)};
+    });
+    Add("CancelledCount", [](const std::string* request, Script* script) {
+      if (request != nullptr) script->responses.push_back(std::to_string(cancelled_count));
+    });
+  }
+
+ private:
+  void Add(std::string_view method, const Step& step) {
+    AddMethod(method, [step] { return std::make_shared<ScriptedHandler>(step); });
+  }
+};
+
+void Serve(bool uses_tls) {
+  const TlsCredentials credentials = testing::CertificateAuthority().Issue("IP:127.0.0.1");
+  InteropService service;
+  const auto server = GrpcServer::Start(
+      {.listen = "127.0.0.1:0", .tls = uses_tls ? *TlsContext::Make(credentials) : nullptr},
+      {&service});
+  VECTRON_CHECK_OK(server);
+  std::cout << (*server)->address() << "\n"
+            << (uses_tls ? credentials.trusted_roots : "") << std::endl;
+  std::getchar();
+}
+
+}  // namespace
+}  // namespace vectron::net
+
+int main(int argc, char** argv) { vectron::net::Serve(argc > 1 && std::string(argv[1]) == "tls"); }
