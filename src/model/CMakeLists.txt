@@ -1,5 +1,6 @@
 vectron_library(vectron_model
   SOURCES
+    cluster_version.cc
     collection.cc
     payload/datetime.cc
     payload/edit.cc
@@ -27,6 +28,7 @@ vectron_library(vectron_model
 
 vectron_test(model_test
   SOURCES
+    cluster_version_test.cc
     collection_test.cc
     payload/datetime_test.cc
     payload/edit_test.cc

@@ -1,0 +1,79 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+
+// Cluster versions let nodes of different releases work together during a rolling upgrade (ADR 58).
+//
+// Each node supports a range of versions. The catalog holds the cluster version, which is the
+// highest version that all nodes support and never decreases. Nodes read it from the cluster map,
+// and use nothing that it has not enabled. CONTRIBUTING.md explains how to gate a new feature.
+
+namespace vectron {
+
+using ClusterVersion = uint32_t;
+
+// The versions that this build supports.
+inline constexpr ClusterVersion kClusterVersionMin = 1;
+inline constexpr ClusterVersion kClusterVersionMax = 2;
+
+// Anything that an older node would reject, ignore or evaluate differently: a catalog command, a
+// shard command format, a file format, analyzer behavior or a search option.
+struct Feature {
+  ClusterVersion since;   // The first version that enables it.
+  std::string_view name;  // For error messages.
+};
+
+// The table of versions. Once a version is released, its features must not change.
+namespace feature {
+
+// Version 1 is the baseline. It includes protobuf messages between nodes, protobuf filters in shard
+// commands, the current text analyzers, and every command and search option not listed below.
+
+// Version 2
+inline constexpr Feature kForcedAliasChanges{2, "changing aliases with force=true"};
+inline constexpr Feature kApiKeys{2, "managing API keys"};
+inline constexpr Feature kBackups{2, "online backup"};
+
+}  // namespace feature
+
+// Use this to choose between an old and a new format or behavior.
+constexpr bool IsEnabled(const Feature& feature, ClusterVersion version) {
+  return version >= feature.since;
+}
+
+// Use this to reject a request. Returns UNSUPPORTED, with the details "cluster_version" and
+// "required_cluster_version", unless `version` enables the feature.
+Status RequireFeature(const Feature& feature, ClusterVersion version);
+
+// The cluster versions that a node supports, inclusive. The default describes a node that has not
+// reported its range yet.
+struct VersionRange {
+  ClusterVersion min = kClusterVersionMin;
+  ClusterVersion max = kClusterVersionMin;
+
+  bool Contains(ClusterVersion version) const { return min <= version && version <= max; }
+  bool Overlaps(const VersionRange& other) const {
+    return Contains(other.min) || other.Contains(min);
+  }
+  // Returns "1" or "1-2".
+  std::string ToString() const;
+
+  bool operator==(const VersionRange&) const = default;
+};
+
+inline constexpr VersionRange kSupportedVersions{kClusterVersionMin, kClusterVersionMax};
+
+// Returns an error with `reason` and a remedy unless `versions`, the range of `node`, contains the
+// cluster version. `node` names the node in the message. A `version` of 0 is unknown and passes.
+Status CheckSupports(std::string_view node, const VersionRange& versions, ClusterVersion version,
+                     Reason reason = Reason::kIncompatibleFormat);
+
+// Returns INCOMPATIBLE_FORMAT unless the two named nodes have a version in common.
+Status CheckOverlap(std::string_view node, const VersionRange& versions, std::string_view other,
+                    const VersionRange& other_versions);
+
+}  // namespace vectron

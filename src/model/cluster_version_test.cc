@@ -1,0 +1,41 @@
+#include "model/cluster_version.h"
+
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+namespace vectron {
+namespace {
+
+TEST(ClusterVersionTest, FeatureIsRejectedUntilItsVersion) {
+  constexpr Feature kExample{3, "the example"};
+  const Status early = RequireFeature(kExample, 2);
+  EXPECT_EQ(ReasonOf(early), Reason::kUnsupported);
+  EXPECT_THAT(std::string(early.message()),
+              ::testing::HasSubstr(
+                  "the example requires cluster version 3, but the cluster is at version 2"));
+  EXPECT_TRUE(RequireFeature(kExample, 3).ok());
+  EXPECT_TRUE(RequireFeature(kExample, 4).ok());
+}
+
+TEST(ClusterVersionTest, NodesNeedOneCommonVersion) {
+  const VersionRange own{3, 5};
+  for (const VersionRange other : {VersionRange{1, 3}, {5, 9}, {4, 4}, {1, 9}}) {
+    EXPECT_TRUE(CheckOverlap("a", own, "b", other).ok()) << other.ToString();
+  }
+  for (const VersionRange other : {VersionRange{1, 2}, {6, 6}}) {
+    EXPECT_EQ(ReasonOf(CheckOverlap("a", own, "b", other)), Reason::kIncompatibleFormat);
+  }
+}
+
+TEST(ClusterVersionTest, NodeMustSupportAKnownClusterVersion) {
+  for (const ClusterVersion version : {0u, 2u, 3u}) {
+    EXPECT_TRUE(CheckSupports("a", {2, 3}, version).ok()) << version;
+  }
+  EXPECT_THAT(std::string(CheckSupports("a", {2, 3}, 4).message()),
+              ::testing::HasSubstr("at version 4, but a supports 2-3; run a newer release"));
+  EXPECT_THAT(std::string(CheckSupports("a", {2, 3}, 1).message()),
+              ::testing::HasSubstr("first upgrade the cluster"));
+}
+
+}  // namespace
+}  // namespace vectron
