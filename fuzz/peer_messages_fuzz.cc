@@ -3,10 +3,12 @@
 
 #include "base/check.h"
 #include "cluster/peer/convert.h"
+#include "cluster/peer/convert_placement.h"
 #include "cluster/peer/convert_worker.h"
 #include "cluster/peer/hello.h"
 #include "cluster/peer/relay_service.h"
 #include "cluster/peer/testing/any_value.h"
+#include "cluster/raft/convert_raft.h"
 #include "cluster/raft/message_queue.h"
 #include "cluster/raft/snapshot_files.h"
 #include "fuzz_target.h"

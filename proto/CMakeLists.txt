@@ -67,7 +67,10 @@ vectron_proto(vectron_proto_internal PROTOS vectron/internal/placement.proto
               DEPS vectron_proto_model
               COLD vectron/internal/placement.proto)
 # The requests and responses that nodes exchange.
-vectron_proto(vectron_proto_peer PROTOS vectron/peer/worker.proto
+vectron_proto(vectron_proto_peer PROTOS vectron/peer/placement.proto
+                                        vectron/peer/raft.proto
+                                        vectron/peer/worker.proto
+              COLD vectron/peer/placement.proto
               DEPS vectron_proto_internal vectron_proto_model)
 # Standard gRPC services that the server implements.
 vectron_proto(vectron_proto_grpc PROTOS grpc/health/v1/health.proto

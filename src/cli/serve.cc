@@ -124,7 +124,7 @@ StatusOr<bool> WaitJoined(server::Node* node, StopSignals* signals) {
   for (;;) {
     const Status status = node->PollJoin();
     if (status.ok()) return true;
-    // No data is open yet, so this is about the peer protocol.
+    // No data is open yet, so this is about the cluster's or a peer's version.
     if (ReasonOf(status) == Reason::kIncompatibleFormat) return RejectedByCluster(status);
     if (ReasonOf(status) != Reason::kUnavailable) return status;
     if (last_logged != status.message()) {

@@ -1,3 +1,9 @@
+# A separate library, because placement uses it too and does not depend on the network.
+vectron_library(vectron_catalog_proto
+  COLD
+  SOURCES catalog_proto.cc
+  DEPS vectron_model vectron_proto_internal)
+
 vectron_library(vectron_cluster
   SOURCES
     peer/convert.cc
@@ -16,6 +22,7 @@ vectron_library(vectron_cluster
     peer/relay_service.cc
     peer/worker_service.cc
     peer/worker_stubs.cc
+    raft/convert_raft.cc
     raft/delivery.cc
     raft/handshake.cc
     raft/incoming_call.cc
@@ -28,7 +35,7 @@ vectron_library(vectron_cluster
     raft/snapshot_sender.cc
     raft/stream_messages.cc
   DEPS vectron_model vectron_net vectron_proto_peer
-  PRIVATE_DEPS vectron_xxhash)
+  PRIVATE_DEPS vectron_catalog_proto vectron_xxhash)
 
 vectron_test(peer_test
   SOURCES
@@ -37,7 +44,6 @@ vectron_test(peer_test
     peer/peer_directory_test.cc
     peer/peer_server_test.cc
     peer/placement_client_test.cc
-    peer/wire_test.cc
     peer/worker_stubs_test.cc
   DEPS vectron_cluster)
 

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/ids.h"
 #include "base/string_map.h"
+#include "model/cluster_version.h"
 #include "model/collection.h"
 #include "model/data_ops.h"
 #include "model/fence.h"
@@ -112,6 +113,7 @@ struct NodeInfo {
   Roles roles;
   NodeState state = NodeState::kUp;
   Labels labels;
+  VersionRange versions = {};  // As of the node's last registration.
 
   bool operator==(const NodeInfo&) const = default;
 };
@@ -143,6 +145,7 @@ struct ClusterMap {
   std::vector<NodeInfo> nodes;            // Sorted by node id.
   PlacementGroup placement;
   std::vector<Tombstone> tombstones;  // Kept until their nodes confirm the deletion.
+  ClusterVersion cluster_version = kClusterVersionMin;  // Decides which features are enabled.
 };
 using ClusterMapPtr = std::shared_ptr<const ClusterMap>;
 
@@ -170,6 +173,7 @@ struct HeartbeatRequest {
   // The tombstones of that map whose data this node has fully deleted.
   std::vector<Tombstone> destroyed = {};
   bool has_resource_alarm = false;  // The disk is full or stalled, or the memory limit is reached.
+  VersionRange versions = {};
 };
 
 // Asks a shard's leader to transfer leadership. It has no effect in a different term.
@@ -207,6 +211,12 @@ struct RegisterRequest {
   Roles roles;
   Labels labels;
   StoreGeneration generation = {};
+  VersionRange versions = {};  // A node that does not support the cluster version is rejected.
+
+  // The node as it describes itself.
+  NodeInfo Node() const {
+    return {node, store, addresses, roles, NodeState::kUp, labels, versions};
+  }
 };
 
 struct RegisterResponse {
@@ -253,6 +263,7 @@ struct ClusterStatus {
   // Why the placement driver is unavailable. If set, the other fields hold only the local view of
   // the responding node. Empty if the placement driver produced this status.
   std::string placement_error = {};
+  ClusterVersion cluster_version = 0;  // 0 if unknown.
 };
 
 // Creates or replaces the payload index on `field`, or drops it if `index` is nullopt. `field` has
@@ -348,6 +359,7 @@ struct ForceDropCollection {
 };
 // Like ChangeAliases, even if a shard cannot commit the fence. Replicas that are cut off rather
 // than lost keep serving the old alias to gateways on their side until they reach placement.
+// UNSUPPORTED before feature::kForcedAliasChanges.
 struct ForceChangeAliases {
   std::vector<AliasChange> changes;
 };

@@ -27,9 +27,8 @@ vectron_library(vectron_placement
     pending_changes.cc
     placement.cc
     scheduler.cc
-    values_codec.cc
   DEPS vectron_model vectron_consensus
-  PRIVATE_DEPS vectron_proto_internal)
+  PRIVATE_DEPS vectron_catalog_proto)
 
 if(VECTRON_BUILD_TESTS)
   vectron_test(placement_test

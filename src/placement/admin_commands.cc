@@ -106,7 +106,9 @@ StatusOr<AdminPlan> PlanChange(const cluster::ChangeAliases& change, const Clust
   return AdminPlan{change, {}};
 }
 
-StatusOr<AdminPlan> PlanChange(const cluster::ForceChangeAliases& change, const ClusterView&) {
+StatusOr<AdminPlan> PlanChange(const cluster::ForceChangeAliases& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(
+      RequireFeature(feature::kForcedAliasChanges, view.catalog().cluster_version));
   return AdminPlan{ChangeAliases{change.changes}, {}};
 }
 

@@ -38,6 +38,16 @@ void AddTombstone(GroupId group, const ShardReplica& replica, Catalog* catalog) 
   }
 }
 
+// Builds of different versions apply the same log, so this rule must never change.
+void RaiseClusterVersion(Catalog* catalog) {
+  std::optional<ClusterVersion> supported;
+  for (const auto& [node, info] : catalog->nodes) {
+    if (info.state == NodeState::kRemoved) continue;
+    supported = std::min(supported.value_or(info.versions.max), info.versions.max);
+  }
+  catalog->cluster_version = std::max(catalog->cluster_version, supported.value_or(0));
+}
+
 StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* catalog) {
   if (!catalog->cluster_id.empty()) return CommandResult{0, catalog->map_version};
   if (command.cluster_id.empty()) return InvalidArgument("the cluster id must not be empty");
@@ -65,6 +75,7 @@ StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* cata
   // group until another member has been added with a higher id.
   if (count > 1) catalog->next_replica = ReplicaId(count + 1);
   if (count > kPlacementSizeDefault) catalog->placement_size = count;
+  RaiseClusterVersion(catalog);
   return CommandResult{0, ++catalog->map_version};
 }
 
@@ -163,6 +174,8 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
   NodeInfo info = command.info;
   info.node = known == nullptr ? NodeId() : known->node;
   VECTRON_RETURN_IF_ERROR(CheckGeneration(command, info.node, *catalog));
+  VECTRON_RETURN_IF_ERROR(CheckSupports("this node", info.versions, catalog->cluster_version,
+                                        Reason::kInvalidArgument));
   VECTRON_ASSIGN_OR_RETURN(NodeInfo * displaced, FindDisplaced(command, info.node, catalog));
   if (displaced != nullptr) {
     displaced->addresses = {};
@@ -180,6 +193,7 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
   // A node that re-registers with unchanged information does not need a new map version.
   if (known == nullptr || displaced != nullptr || info != *known) {
     catalog->nodes[info.node] = info;
+    RaiseClusterVersion(catalog);
     ++catalog->map_version;
   }
   return CommandResult{info.node.value(), catalog->map_version};
@@ -200,6 +214,7 @@ StatusOr<CommandResult> Apply(const SetNodeState& command, int64_t, Catalog* cat
   }
   info.state = command.state;
   if (command.state == NodeState::kRemoved) RemovePermanently(&info, catalog);
+  RaiseClusterVersion(catalog);
   return CommandResult{info.node.value(), ++catalog->map_version};
 }
 
@@ -631,6 +646,7 @@ cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {
   auto map = std::make_shared<cluster::ClusterMap>();
   map->version = catalog.map_version;
   map->cluster_id = catalog.cluster_id;
+  map->cluster_version = catalog.cluster_version;
   map->collections.reserve(catalog.collections.size());
   for (const auto& [name, info] : catalog.collections) map->collections.emplace(name, info);
   for (const auto& [node, info] : catalog.nodes) map->nodes.push_back(info);

@@ -39,6 +39,8 @@ struct Catalog {
   std::set<cluster::Tombstone> tombstones;
   // The latest generation reported by each node's data directory. Not part of the cluster map.
   std::map<NodeId, cluster::StoreGeneration> generations;
+  // The highest version that all nodes support, other than removed ones. It never decreases.
+  ClusterVersion cluster_version = 1;
 
   bool operator==(const Catalog&) const = default;
 };
@@ -197,7 +199,8 @@ struct CommandResult {
 // Applies `command` deterministically, without I/O. On error, `catalog` is unchanged. Errors:
 // - COLLECTION_EXISTS, COLLECTION_NOT_FOUND, LIMIT_EXCEEDED.
 // - INVALID_ARGUMENT, including for a node of another cluster, a removed store, a stale copy of a
-//   data directory, or an address in use by another node.
+//   data directory, an address in use by another node, or a node that does not support the
+//   cluster version.
 // - STALE_EPOCH if the state that the command was based on has changed. The caller should replan.
 // - INTERNAL if InitCluster has not been applied.
 StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog);

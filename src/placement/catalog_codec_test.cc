@@ -97,6 +97,7 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
       node.info.node = random->Below(2) == 0 ? NodeId() : AnyNode(random);
       node.info.addresses.http = "http";
       node.info.roles = {random->Below(3) != 0, random->Below(3) != 0, random->Below(3) != 0};
+      node.info.versions = {1, 2};
       node.displaced_node = AnyNode(random);
       node.remove_displaced = random->Below(4) == 0;
       if (random->Below(2) == 0) node.generation = {1 + random->Below(3), 7, 7};

@@ -15,7 +15,8 @@ constexpr std::string_view kMagic = "VTRNCATL";
 // - 2 added payload indexes and allows collection names that format 1 rejected.
 // - 3 added data directory generations and the rollback of membership changes.
 // - 4 added fences.
-constexpr uint32_t kFormat = 4;
+// - 5 added the cluster version. A later format must be gated on it (model/cluster_version.h).
+constexpr uint32_t kFormat = 5;
 constexpr uint32_t kFirstFormat = 1;
 constexpr std::string_view kFileName = "/catalog";
 

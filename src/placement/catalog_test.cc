@@ -502,5 +502,35 @@ TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
   EXPECT_EQ(ReasonFor({1, ChangePlacement{change, 0}}, &catalog_), Reason::kInvalidArgument);
 }
 
+Command RegistrationWithVersions(uint64_t store, VersionRange versions) {
+  RegisterNode command = Registration(store);
+  command.info.versions = versions;
+  return {3, command};
+}
+
+TEST(CatalogTest, ClusterVersionRisesWhenAllNodesSupportItAndNeverFalls) {
+  Catalog catalog = ClusterOf(3);
+  Must(RegistrationWithVersions(1, {1, 3}), &catalog);
+  Must(RegistrationWithVersions(2, {1, 2}), &catalog);
+  Must(RegistrationWithVersions(1, {1, 1}), &catalog);  // rolled back
+  Must(RegistrationWithVersions(3, {1, 3}), &catalog);
+  EXPECT_EQ(catalog.cluster_version, 1u);
+  EXPECT_EQ(ReasonFor(RegistrationWithVersions(1, {2, 3}), &catalog), Reason::kInvalidArgument);
+
+  const uint64_t before = catalog.map_version;
+  Must(RegistrationWithVersions(1, {1, 3}), &catalog);
+  EXPECT_EQ(MakeClusterMap(catalog)->cluster_version, 2u);
+  EXPECT_GT(catalog.map_version, before);
+  for (const uint64_t store : {1, 4}) {  // a member and a new node
+    EXPECT_EQ(ReasonFor(RegistrationWithVersions(store, {1, 1}), &catalog),
+              Reason::kInvalidArgument);
+  }
+
+  Must({4, SetNodeState{NodeId(2), NodeState::kDraining}}, &catalog);
+  EXPECT_EQ(catalog.cluster_version, 2u);
+  Must({5, SetNodeState{NodeId(2), NodeState::kRemoved}}, &catalog);
+  EXPECT_EQ(catalog.cluster_version, 3u);
+}
+
 }  // namespace
 }  // namespace vectron::placement

@@ -91,6 +91,7 @@ cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan
   cluster::ClusterStatus status;
   status.cluster_id = view.catalog().cluster_id;
   status.map_version = view.catalog().map_version;
+  status.cluster_version = view.catalog().cluster_version;
   for (const ClusterView::Node& node : view.nodes()) {
     cluster::ClusterStatus::Node& out = status.nodes.emplace_back();
     out.info = *node.info;

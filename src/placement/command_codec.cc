@@ -1,4 +1,3 @@
-#include "model/payload/index_message.h"
 #include "placement/catalog_codec.h"
 #include "placement/values_codec.h"
 
@@ -70,7 +69,7 @@ void Encode(const CreateCollection& command, pb::Command* out) {
 }
 
 StatusOr<CreateCollection> Decode(const pb::CreateCollection& in) {
-  VECTRON_ASSIGN_OR_RETURN(cluster::CollectionSettings settings, SettingsFromProto(in.settings()));
+  VECTRON_ASSIGN_OR_RETURN(cluster::CollectionSettings settings, FromProto(in.settings()));
   CreateCollection command{std::move(settings.config), {}, std::move(settings.attributes)};
   for (const pb::ShardPlacement& placement : in.placements()) {
     std::vector<NodeId>& nodes = command.placements.emplace_back();
@@ -149,17 +148,12 @@ StatusOr<UpdateReplicas> Decode(const pb::UpdateReplicas& in) {
 }
 
 void Encode(const SetPayloadIndex& command, pb::Command* out) {
-  pb::SetPayloadIndex* body = out->mutable_set_payload_index();
-  body->set_collection(command.collection);
-  body->set_field(command.field);
-  if (command.index.has_value()) FillPayloadIndex(*command.index, body->mutable_index());
+  ToProto(command, out->mutable_set_payload_index());
 }
 
 StatusOr<SetPayloadIndex> Decode(const pb::SetPayloadIndex& in) {
-  SetPayloadIndex command{in.collection(), in.field(), std::nullopt};
-  if (in.has_index()) {
-    VECTRON_ASSIGN_OR_RETURN(command.index, FromProto(in.index()));
-  }
+  VECTRON_ASSIGN_OR_RETURN(SetPayloadIndex command, FromProto(in));
+  if (command.index.has_value()) VECTRON_RETURN_IF_ERROR(NormalizeStoredIndex(&*command.index));
   return command;
 }
 
@@ -175,34 +169,16 @@ StatusOr<RecoverShard> Decode(const pb::RecoverShard& in) {
 }
 
 void Encode(const ChangeSettings& command, pb::Command* out) {
-  ToProto(command.from, out->mutable_change_settings()->mutable_from());
-  ToProto(command.to, out->mutable_change_settings()->mutable_to());
+  ToProto(command, out->mutable_change_settings());
 }
 
-StatusOr<ChangeSettings> Decode(const pb::ChangeSettings& in) {
-  ChangeSettings command;
-  VECTRON_ASSIGN_OR_RETURN(command.from, SettingsFromProto(in.from()));
-  VECTRON_ASSIGN_OR_RETURN(command.to, SettingsFromProto(in.to()));
-  return command;
-}
+StatusOr<ChangeSettings> Decode(const pb::ChangeSettings& in) { return FromProto(in); }
 
 void Encode(const ChangeAliases& command, pb::Command* out) {
-  pb::ChangeAliases* body = out->mutable_change_aliases();
-  for (const cluster::AliasChange& change : command.changes) {
-    pb::AliasChange* message = body->add_changes();
-    message->set_alias(change.alias);
-    message->set_collection(change.collection);
-    message->set_rename_from(change.rename_from);
-  }
+  ToProto(command, out->mutable_change_aliases());
 }
 
-StatusOr<ChangeAliases> Decode(const pb::ChangeAliases& in) {
-  ChangeAliases command;
-  for (const pb::AliasChange& change : in.changes()) {
-    command.changes.push_back({change.alias(), change.collection(), change.rename_from()});
-  }
-  return command;
-}
+StatusOr<ChangeAliases> Decode(const pb::ChangeAliases& in) { return FromProto(in); }
 
 void Encode(const RaiseFences& command, pb::Command* out) {
   pb::RaiseFences* body = out->mutable_raise_fences();

@@ -347,12 +347,7 @@ void Driver::Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& cat
   const Status leader = CheckLeader();
   if (!leader.ok()) return call->respond(leader);
   const cluster::RegisterRequest& request = call->request;
-  RegisterNode body{{.node = request.node,
-                     .store = request.store,
-                     .addresses = request.addresses,
-                     .roles = request.roles,
-                     .labels = request.labels},
-                    request.cluster_id};
+  RegisterNode body{request.Node(), request.cluster_id};
   body.generation = request.generation;
   if (const cluster::NodeInfo* holder = FindAddressHolder(request, catalog)) {
     const Status displaced = Displace(*holder, catalog, &body);
@@ -406,6 +401,9 @@ void Driver::Heartbeat(const cluster::HeartbeatRequest& request,
     return done(InvalidArgument(
         fmt::format("node {} was permanently removed from this cluster", request.node.value())));
   }
+  const Status supported = CheckSupports("this node", request.versions, catalog->cluster_version,
+                                         Reason::kInvalidArgument);
+  if (!supported.ok()) return done(supported);
   cluster::HeartbeatResponse response{catalog->map_version};
   bool has_updates = false;
   {

@@ -212,6 +212,10 @@ TEST_F(PlacementTest, AliasLeavesACollectionWithoutAQuorumOnlyByForce) {
   const std::vector<cluster::AliasChange> remove = {{"live", ""}};
   ASSERT_TRUE(Submit(cluster::ChangeAliases{create}).ok());
   EXPECT_TRUE(IsFenceFailure(Submit(cluster::ChangeAliases{remove}).status()));
+  EXPECT_EQ(ReasonOf(Submit(cluster::ForceChangeAliases{remove}).status()), Reason::kUnsupported);
+  cluster::RegisterRequest upgraded = RequestOf(1);
+  upgraded.versions = kSupportedVersions;
+  ASSERT_TRUE(Register(upgraded).ok());
   EXPECT_TRUE(Submit(cluster::ForceChangeAliases{remove}).ok());
   const cluster::CollectionInfo info = Map()->collections.at("a");
   EXPECT_TRUE(info.aliases.empty());
@@ -290,6 +294,22 @@ TEST_F(PlacementTest, ConcurrentCreatesAndDropsAreConsistent) {
   for (int n = 0; n < 3; ++n) {
     EXPECT_EQ(balance[n], Map()->collections.contains("c" + std::to_string(n)) ? 1 : 0) << n;
   }
+}
+
+TEST_F(PlacementTest, RejectsANodeThatDoesNotSupportTheClusterVersion) {
+  cluster::RegisterRequest request = RequestOf(1);
+  request.versions = {1, 2};
+  ASSERT_TRUE(Register(request).ok());
+  placement_->Stop();  // writes a checkpoint
+  Crash();
+  StartProcess();
+  EXPECT_EQ(Map()->cluster_version, 2u);
+
+  request.versions = {1, 1};
+  EXPECT_EQ(ReasonOf(Register(request).status()), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(Heartbeat({.node = NodeId(1), .versions = {1, 1}}).status()),
+            Reason::kInvalidArgument);
+  EXPECT_TRUE(Heartbeat({.node = NodeId(1), .versions = {2, 3}}).ok());
 }
 
 TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
@@ -522,15 +542,15 @@ TEST_F(PlacementTest, CheckpointsOfOlderFormatsAreRead) {
   const std::string path = dir_ + "/catalog";
   constexpr std::string_view kMagic = "VTRNCATL";
   const auto content = *ReadWholeFile(path);
-  const auto payload = UnwrapChecked(kMagic, 4, *content, path);
+  const auto payload = UnwrapChecked(kMagic, 5, *content, path);
   ASSERT_TRUE(payload.ok()) << payload.status();
-  for (const uint32_t older : {1, 2, 3}) {
+  for (const uint32_t older : {1, 2, 3, 4}) {
     ASSERT_TRUE(WriteFileAtomically(path, WrapWithChecksum(kMagic, older, *payload)).ok());
     StartProcess();
     EXPECT_EQ(Map()->cluster_id, cluster_id);
     Crash();
   }
-  ASSERT_TRUE(WriteFileAtomically(path, WrapWithChecksum(kMagic, 5, *payload)).ok());
+  ASSERT_TRUE(WriteFileAtomically(path, WrapWithChecksum(kMagic, 6, *payload)).ok());
   host_ = std::make_unique<SlowHost>(NodeId(1), disk_);
   const auto newer = Placement::Start(options_, {&SystemClock(), host_.get(), metrics_.get()});
   EXPECT_EQ(ReasonOf(newer.status()), Reason::kIncompatibleFormat);

@@ -375,6 +375,10 @@ std::vector<Setting> ProcessSettings() {
             "number of seconds to keep serving after SIGTERM while reporting not ready, so that "
             "load balancers can remove the node",
             &ServeConfig::shutdown_delay_seconds, 0, 3600),
+      Count("cluster-version-max",
+            "highest cluster version that this node supports; set it to the current version to "
+            "keep a rollback possible during an upgrade",
+            &ServeConfig::cluster_version_max, kClusterVersionMin, kClusterVersionMax),
       Count("default-replication-factor",
             "replication factor for collections created without one; set the same value on every "
             "placement node; 0 uses 3 if the cluster has at least three workers, and 1 otherwise",

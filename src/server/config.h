@@ -61,7 +61,13 @@ struct ServeConfig {
   uint64_t disk_reserve_bytes = 512ull << 20;
   int compaction_delay_seconds_max = 300;
   uint64_t memory_limit_bytes = 0;  // 0: the cgroup limit or the physical memory
+  int cluster_version_max = kClusterVersionMax;
   Limits limits;
+
+  // The cluster versions that this node advertises.
+  VersionRange versions() const {
+    return {kClusterVersionMin, static_cast<ClusterVersion>(cluster_version_max)};
+  }
 
   // The address at which other nodes reach this node's internal interface.
   const ListenAddress& advertised() const {

@@ -82,6 +82,7 @@ PlacementMember::Options MemberOptionsOf(const ServeConfig& config, const DataDi
                                          const FileBudget& files) {
   PlacementMember::Options options;
   options.data_dir = dir.path();
+  options.versions = config.versions();
   options.placement.dir = dir.placement_path();
   options.placement.replicas_per_worker_max = files.shard_count_max;
   options.placement.default_replication_factor =
@@ -148,7 +149,20 @@ Node::Node(const ServeConfig& config, const DataDir* dir)
                        .Name("vectron_ready")
                        .Help("1 while /readyz reports ready")
                        .Register(*metrics_)
-                       .Add({})) {}
+                       .Add({})),
+      cluster_version_gauge_(
+          prometheus::BuildGauge()
+              .Name("vectron_cluster_version")
+              .Help("The cluster version in this node's cluster map; 0 while starting")
+              .Register(*metrics_)
+              .Add({})) {
+  prometheus::BuildGauge()
+      .Name("vectron_cluster_version_max")
+      .Help("The highest cluster version that this node supports")
+      .Register(*metrics_)
+      .Add({})
+      .Set(config_.cluster_version_max);
+}
 
 Node::~Node() = default;
 
@@ -156,6 +170,9 @@ StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const Da
   std::unique_ptr<Node> node(new Node(config, dir));
   if (!node->is_stateless_) {
     VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadIdentity(dir->path()));
+    const Status supported =
+        CheckSupports("this node", config.versions(), node->identity_.cluster_version);
+    if (!supported.ok()) return Annotate(supported, dir->path());
     VECTRON_RETURN_IF_ERROR(ResolveAddressChange(config, &node->identity_));
   }
   VECTRON_RETURN_IF_ERROR(node->ListenAll());
@@ -171,6 +188,7 @@ cluster::NodeInfo Node::Self() const {
                     ClientAddress(grpc_address(), config_)};
   self.roles = config_.roles;
   self.labels = config_.labels;
+  self.versions = config_.versions();
   return self;
 }
 
@@ -239,6 +257,7 @@ Status Node::Open() {
   options.addresses = self.addresses;
   options.roles = self.roles;
   options.labels = self.labels;
+  options.versions = self.versions;
   const auto on_map = [this](const cluster::ClusterMapPtr& map) {
     local_status_->OnMap(map);
     placement_->OnMap(map);
@@ -286,7 +305,14 @@ Status Node::FetchFirstMap() {
   return OkStatus();
 }
 
+Status Node::ObserveClusterVersion(const cluster::ClusterMapPtr& map) {
+  if (map == nullptr) return OkStatus();
+  cluster_version_gauge_.Set(map->cluster_version);
+  return CheckSupports("this node", config_.versions(), map->cluster_version);
+}
+
 Status Node::RunMaintenance() {
+  VECTRON_RETURN_IF_ERROR(ObserveClusterVersion(network_->placement()->Map()));
   if (is_stateless_) {
     local_status_->OnMap(network_->placement()->Map());  // kept current by the gateway's watch
     return OkStatus();

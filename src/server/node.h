@@ -61,8 +61,9 @@ class Node {
  public:
   // Opens the listening ports. `dir` must outlive the node; it may be null for a stateless gateway.
   // Returns UNAVAILABLE, naming the address, if a port is in use, CORRUPTION or
-  // INCOMPATIBLE_FORMAT if the directory's identity cannot be loaded, and INVALID_ARGUMENT if it
-  // belongs to a node at another address (membership/address_change.h).
+  // INCOMPATIBLE_FORMAT if the directory's identity cannot be loaded or its cluster version is not
+  // supported, and INVALID_ARGUMENT if it belongs to a node at another address
+  // (membership/address_change.h).
   static StatusOr<std::unique_ptr<Node>> Listen(const ServeConfig& config, const DataDir* dir);
 
   // Unless Stop was called, this is equivalent to a crash: nothing is flushed.
@@ -91,7 +92,7 @@ class Node {
   void Serve();
 
   // Call about once per second while serving. Returns INVALID_ARGUMENT, with the reason, if the
-  // cluster no longer accepts this node.
+  // cluster no longer accepts this node, and INCOMPATIBLE_FORMAT if its version has risen too far.
   Status RunMaintenance();
 
   // Re-evaluates and publishes readiness; returns why the node is not ready. Blocks for a few
@@ -116,6 +117,8 @@ class Node {
 
   Status ListenAll();
   cluster::NodeInfo Self() const;
+  // Exports the cluster version of `map`, which may be null, and checks that this node supports it.
+  Status ObserveClusterVersion(const cluster::ClusterMapPtr& map);
   // Starts the shards from the cached cluster map if placement has been unreachable for too long.
   void MaybeResumeFromCachedMap();
   // Obtains a stateless gateway's first map, from placement or else from any other node.
@@ -153,6 +156,7 @@ class Node {
   const std::unique_ptr<gateway::StartingGateway> frontend_;  // called by REST and gRPC
   std::unique_ptr<ReadinessChecker> readiness_checker_;
   prometheus::Gauge& ready_gauge_;
+  prometheus::Gauge& cluster_version_gauge_;
   mutable Mutex mutex_;
   std::optional<StatusOr<std::string>> readiness_ ABSL_GUARDED_BY(mutex_);  // unset while starting
   std::unique_ptr<net::Service> grpc_service_;

@@ -242,6 +242,7 @@ std::vector<cluster::ReplicaReport> ClusterLink::Replicas() const {
 void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   cluster::HeartbeatRequest request;
   request.node = options_.self.node;
+  request.versions = options_.self.versions;
   request.has_resource_alarm = environment_.is_full();
   // Read the version before the table, so that replicas tombstoned in this version are not
   // reported.

@@ -125,8 +125,13 @@ storage::SharedResources::Options ResourceOptions(const WorkerOptions& options) 
 }
 
 cluster::RegisterRequest IdentityOf(const WorkerOptions& options) {
-  return {options.store,     options.node,  options.cluster_id,
-          options.addresses, options.roles, options.labels};
+  return {.store = options.store,
+          .node = options.node,
+          .cluster_id = options.cluster_id,
+          .addresses = options.addresses,
+          .roles = options.roles,
+          .labels = options.labels,
+          .versions = options.versions};
 }
 
 WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& environment)

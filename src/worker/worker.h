@@ -31,6 +31,7 @@ struct WorkerOptions {
   cluster::NodeAddresses addresses;
   cluster::Roles roles;
   cluster::Labels labels;
+  VersionRange versions = kSupportedVersions;
 
   std::string dir;  // Holds one subdirectory per replica. Created if missing.
 

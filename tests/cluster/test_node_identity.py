@@ -191,15 +191,23 @@ def test_rolling_upgrade_to_another_patch_version(cluster, make_collection, bina
     cluster.wait_healthy()
 
 
-@pytest.mark.parametrize("protocol", [1, 127])
-def test_incompatible_peer_protocol_is_rejected(run, tmp_path, protocol):
+@pytest.mark.parametrize(
+    ("lowest", "cluster_version", "error"),
+    [
+        (98, 0, "(vectron 9.8.7) supports cluster versions 98-99, but this node (vectron "),
+        (1, 99, "the cluster is at version 99, but this node supports "),
+    ],
+)
+def test_incompatible_cluster_is_rejected(run, tmp_path, lowest, cluster_version, error):
     grpc = pytest.importorskip("grpc")
-    # A ProcessHello, encoded as in cluster/peer/wire.h: store id, version and protocol.
-    hello = b"\x0b" + b"\x08\x07" + b"\x12\x059.8.7" + bytes([0x58, protocol]) + b"\x0c"
+    # See proto/vectron/peer/placement.proto.
+    introduction = b"\x0a\x01c"  # cluster id
+    hello = b"\x12\x059.8.7" + bytes([0x1A, 4, 0x08, lowest, 0x10, 99, 0x20, cluster_version])
 
     class IncompatiblePeer(grpc.GenericRpcHandler):
         def service(self, details):
-            return grpc.unary_unary_rpc_method_handler(lambda request, context: hello)
+            response = hello if details.method.endswith("/Hello") else introduction
+            return grpc.unary_unary_rpc_method_handler(lambda request, context: response)
 
     server = grpc.server(concurrent.futures.ThreadPoolExecutor(1), handlers=[IncompatiblePeer()])
     port = server.add_insecure_port("127.0.0.1:0")
@@ -221,5 +229,4 @@ def test_incompatible_peer_protocol_is_rejected(run, tmp_path, protocol):
     finally:
         server.stop(None)
     assert rejected.returncode == 5
-    assert f"vectron 9.8.7 with peer protocol {protocol}" in rejected.stderr, rejected.stderr
-    assert "this node runs vectron " in rejected.stderr
+    assert error in rejected.stderr, rejected.stderr

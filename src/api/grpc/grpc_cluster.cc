@@ -29,6 +29,8 @@ void FillNode(const cluster::ClusterStatus::Node& node, v1::WorkerStatus* out) {
   if (node.info.roles.gateway) out->add_roles(v1::ROLE_GATEWAY);
   out->set_state(static_cast<v1::WorkerState>(node.info.state));
   for (const auto& [key, value] : node.info.labels) (*out->mutable_labels())[key] = value;
+  out->set_version_min(node.info.versions.min);
+  out->set_version_max(node.info.versions.max);
   out->set_alive(node.alive);
   if (node.last_heartbeat_ms_ago.has_value()) {
     out->set_last_heartbeat_ms_ago(*node.last_heartbeat_ms_ago);
@@ -70,6 +72,7 @@ void FillGroup(const cluster::ClusterStatus::Group& group, v1::GroupStatus* out)
 void FillClusterStatus(const cluster::ClusterStatus& status, v1::ClusterStatusResponse* out) {
   out->set_cluster_id(status.cluster_id);
   out->set_map_version(status.map_version);
+  out->set_cluster_version(status.cluster_version);
   if (status.placement_leader.has_value()) {
     out->set_placement_leader_node_id(status.placement_leader->value());
   }

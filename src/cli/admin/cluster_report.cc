@@ -11,6 +11,7 @@
 #include "cli/admin/group_health.h"
 #include "cli/json_writer.h"
 #include "cli/table.h"
+#include "model/cluster_version.h"
 #include "model/collection.h"
 
 namespace vectron::cli {
@@ -126,7 +127,7 @@ std::string UnhealthyShardsText(const v1::ClusterStatusResponse& status) {
 
 std::string NodesText(const v1::ClusterStatusResponse& status) {
   Table table({"NODE", "STATE", "ALIVE", "HEARTBEAT", "ROLES", "SHARDS", "LEADERS", "POINTS",
-               "MEMORY", "DISK", "HTTP", "GRPC", "INTERNAL"});
+               "MEMORY", "DISK", "HTTP", "GRPC", "INTERNAL", "VERSIONS"});
   std::map<uint64_t, uint64_t> leader_counts = CountLeaders(status);
   size_t removed = 0;
   for (const v1::WorkerStatus& node : status.workers()) {
@@ -140,15 +141,15 @@ std::string NodesText(const v1::ClusterStatusResponse& status) {
       memory += replica.stats().index_bytes();
       disk += replica.stats().store_bytes();
     }
-    table.Add({std::to_string(node.node_id()), StateName(node.state()), node.alive() ? "yes" : "no",
-               node.has_last_heartbeat_ms_ago()
-                   ? fmt::format("{} ms ago", node.last_heartbeat_ms_ago())
-                   : "never",
-               OrDash(RolesText(node)), std::to_string(node.replicas_size()),
-               std::to_string(leader_counts[node.node_id()]), std::to_string(points),
-               HumanBytes(static_cast<double>(memory)), HumanBytes(static_cast<double>(disk)),
-               OrDash(node.http_address()), OrDash(node.grpc_address()),
-               OrDash(node.internal_address())});
+    table.Add(
+        {std::to_string(node.node_id()), StateName(node.state()), node.alive() ? "yes" : "no",
+         node.has_last_heartbeat_ms_ago() ? fmt::format("{} ms ago", node.last_heartbeat_ms_ago())
+                                          : "never",
+         OrDash(RolesText(node)), std::to_string(node.replicas_size()),
+         std::to_string(leader_counts[node.node_id()]), std::to_string(points),
+         HumanBytes(static_cast<double>(memory)), HumanBytes(static_cast<double>(disk)),
+         OrDash(node.http_address()), OrDash(node.grpc_address()), OrDash(node.internal_address()),
+         VersionRange{node.version_min(), node.version_max()}.ToString()});
   }
   std::string text = table.Render();
   if (removed > 0) {
@@ -239,6 +240,8 @@ void WriteNode(const v1::WorkerStatus& node, uint64_t leader_count, JsonWriter* 
   }
   json->End();
   json->Field("state", StateName(node.state()));
+  json->Field("version_min", uint32_t{node.version_min()});
+  json->Field("version_max", uint32_t{node.version_max()});
   json->Field("alive", node.alive());
   if (node.has_last_heartbeat_ms_ago()) {
     json->Field("last_heartbeat_ms_ago", int64_t{node.last_heartbeat_ms_ago()});
@@ -268,8 +271,9 @@ std::string StatusText(const v1::ClusterStatusResponse& status) {
   const std::string leader = status.has_placement_leader_node_id()
                                  ? fmt::format("node {}", status.placement_leader_node_id())
                                  : "none";
-  std::string text = fmt::format("cluster {}, placement leader: {}, metadata version {}\n\n",
-                                 status.cluster_id(), leader, status.map_version());
+  std::string text =
+      fmt::format("cluster {}, placement leader: {}, metadata version {}, cluster version {}\n\n",
+                  status.cluster_id(), leader, status.map_version(), status.cluster_version());
   if (!status.placement_error().empty()) {
     text += fmt::format("{}.\nThe following is only the local view of the node that responded.\n\n",
                         status.placement_error());
@@ -283,6 +287,7 @@ std::string StatusJson(const v1::ClusterStatusResponse& status) {
   JsonWriter json;
   json.Field("cluster_id", status.cluster_id());
   json.Field("map_version", uint64_t{status.map_version()});
+  json.Field("cluster_version", uint32_t{status.cluster_version()});
   if (status.has_placement_leader_node_id()) {
     json.Field("placement_leader_node_id", uint64_t{status.placement_leader_node_id()});
   }

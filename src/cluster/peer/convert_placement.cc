@@ -1,332 +1,430 @@
-#include "cluster/peer/schema_data.h"
-#include "cluster/peer/wire_value.h"
-#include "cluster/placement_api.h"
+#include "cluster/peer/convert_placement.h"
 
-// Wire schemas for the types in placement_api.h. New fields and new ClusterChange alternatives must
-// be appended at the end.
+#include <memory>
+#include <utility>
+#include <variant>
+
+#include "cluster/catalog_proto.h"
+#include "cluster/peer/convert_worker.h"
 
 namespace vectron::cluster {
-namespace wire {
+namespace {
 
-template <>
-struct EnumRange<Metric> {
-  static constexpr Metric kFirst = Metric::kL2;
-  static constexpr Metric kLast = Metric::kManhattan;
-};
-template <>
-struct EnumRange<Quantization> {
-  static constexpr Quantization kFirst = Quantization::kNone;
-  static constexpr Quantization kLast = Quantization::kSq8;
-};
-template <>
-struct EnumRange<VectorKind> {
-  static constexpr VectorKind kFirst = VectorKind::kDense;
-  static constexpr VectorKind kLast = VectorKind::kMulti;
-};
-template <>
-struct EnumRange<ReplicaState> {
-  static constexpr ReplicaState kFirst = ReplicaState::kMember;
-  static constexpr ReplicaState kLast = ReplicaState::kLeaving;
-};
-template <>
-struct EnumRange<FenceScope> {
-  static constexpr FenceScope kFirst = FenceScope::kNone;
-  static constexpr FenceScope kLast = FenceScope::kAliasesAndSettings;
-};
-template <>
-struct EnumRange<NodeState> {
-  static constexpr NodeState kFirst = NodeState::kUp;
-  static constexpr NodeState kLast = NodeState::kRemoved;
-};
-template <>
-struct EnumRange<PayloadType> {
-  static constexpr PayloadType kFirst = PayloadType::kKeyword;
-  static constexpr PayloadType kLast = PayloadType::kUuid;
-};
-template <>
-struct EnumRange<Tokenizer> {
-  static constexpr Tokenizer kFirst = Tokenizer::kWord;
-  static constexpr Tokenizer kLast = Tokenizer::kMultilingual;
-};
-template <>
-struct EnumRange<MemoryPlacement> {
-  static constexpr MemoryPlacement kFirst = MemoryPlacement::kCold;
-  static constexpr MemoryPlacement kLast = MemoryPlacement::kPinned;
-};
-
-// Collections ------------------------------------------------------------------
-
-template <>
-struct Schema<HnswConfig> {
-  using C = HnswConfig;
-  static constexpr auto kFields = FieldsOf<C>(&C::m, &C::ef_construction, &C::ef_search);
-};
-
-template <>
-struct Schema<VectorConfig> {
-  using C = VectorConfig;
-  static constexpr auto kFields = FieldsOf<C>(&C::name, &C::dimension, &C::metric, &C::quantization,
-                                              &C::hnsw, &C::kind, &C::idf_weighting, &C::on_disk);
-};
-
-template <>
-struct Schema<CollectionConfig> {
-  using C = CollectionConfig;
-  static constexpr auto kFields =
-      FieldsOf<C>(&C::name, &C::vectors, &C::shard_count, &C::replication_factor);
-};
-
-template <>
-struct Schema<TextAnalysis> {
-  using T = TextAnalysis;
-  static constexpr auto kFields = FieldsOf<T>(&T::tokenizer, &T::min_token_len, &T::max_token_len,
-                                              &T::lowercase, &T::ascii_folding, &T::phrase_matching,
-                                              &T::stopword_languages, &T::stopwords, &T::stemmer);
-};
-
-template <>
-struct Schema<PayloadIndex> {
-  using I = PayloadIndex;
-  static constexpr auto kFields =
-      FieldsOf<I>(&I::type, &I::prefix, &I::lookup, &I::range, &I::text, &I::is_tenant,
-                  &I::is_principal, &I::enable_hnsw, &I::on_disk, &I::memory);
-};
-
-template <>
-struct Schema<HashRange> {
-  static constexpr auto kFields = FieldsOf<HashRange>(&HashRange::first, &HashRange::last);
-};
-
-template <>
-struct Schema<ShardReplica> {
-  using R = ShardReplica;
-  static constexpr auto kFields = FieldsOf<R>(&R::replica, &R::node, &R::state, &R::successor_of);
-};
-
-template <>
-struct Schema<Fence> {
-  static constexpr auto kFields = FieldsOf<Fence>(&Fence::by_name, &Fence::by_alias);
-};
-
-template <>
-struct Schema<ShardInfo> {
-  using I = ShardInfo;
-  static constexpr auto kFields =
-      FieldsOf<I>(&I::id, &I::collection, &I::range, &I::epoch, &I::replicas, &I::fence);
-};
-
-template <>
-struct Schema<CollectionAttributes> {
-  static constexpr auto kFields = FieldsOf<CollectionAttributes>(
-      &CollectionAttributes::metadata, &CollectionAttributes::strict_mode);
-};
-
-template <>
-struct Schema<CollectionInfo> {
-  using I = CollectionInfo;
-  static constexpr auto kFields =
-      FieldsOf<I>(&I::id, &I::config, &I::shards, &I::created_at_ms, &I::payload_schema,
-                  &I::attributes, &I::aliases, &I::changing);
-};
-
-// Cluster ----------------------------------------------------------------------
-
-template <>
-struct Schema<NodeAddresses> {
-  using A = NodeAddresses;
-  static constexpr auto kFields = FieldsOf<A>(&A::internal, &A::http, &A::grpc);
-};
-
-template <>
-struct Schema<NodeInfo> {
-  using I = NodeInfo;
-  static constexpr auto kFields =
-      FieldsOf<I>(&I::node, &I::store, &I::addresses, &I::roles, &I::state, &I::labels);
-};
-
-template <>
-struct Schema<PlacementGroup> {
-  static constexpr auto kFields =
-      FieldsOf<PlacementGroup>(&PlacementGroup::conf_version, &PlacementGroup::replicas);
-};
-
-template <>
-struct Schema<Tombstone> {
-  using T = Tombstone;
-  static constexpr auto kFields = FieldsOf<T>(&T::group, &T::replica, &T::node);
-};
-
-template <>
-struct Schema<ClusterMap> {
-  using M = ClusterMap;
-  static constexpr auto kFields = FieldsOf<M>(&M::version, &M::cluster_id, &M::collections,
-                                              &M::nodes, &M::placement, &M::tombstones);
-};
-
-template <>
-struct Schema<ReplicaReport> {
-  using R = ReplicaReport;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::shard, &R::replica, &R::is_leader, &R::term, &R::conf_version, &R::stats,
-                  &R::failure, &R::fence_version);
-};
-
-template <>
-struct Schema<HeartbeatRequest> {
-  using R = HeartbeatRequest;
-  static constexpr auto kFields =
-      FieldsOf<R>(&R::node, &R::map_version, &R::replicas, &R::destroyed, &R::has_resource_alarm);
-};
-
-template <>
-struct Schema<LeaderTransfer> {
-  using T = LeaderTransfer;
-  static constexpr auto kFields = FieldsOf<T>(&T::shard, &T::term, &T::to);
-};
-
-template <>
-struct Schema<HeartbeatResponse> {
-  using R = HeartbeatResponse;
-  static constexpr auto kFields = FieldsOf<R>(&R::map_version, &R::transfers);
-};
-
-template <>
-struct Schema<StoreGeneration> {
-  using G = StoreGeneration;
-  static constexpr auto kFields = FieldsOf<G>(&G::number, &G::mark, &G::previous_mark);
-};
-
-template <>
-struct Schema<RegisterRequest> {
-  using R = RegisterRequest;
-  static constexpr auto kFields = FieldsOf<R>(&R::store, &R::node, &R::cluster_id, &R::addresses,
-                                              &R::roles, &R::labels, &R::generation);
-};
-
-template <>
-struct Schema<RegisterResponse> {
-  using R = RegisterResponse;
-  static constexpr auto kFields = FieldsOf<R>(&R::node, &R::cluster_id);
-};
-
-template <>
-struct Schema<ClusterStatus::Node> {
-  using N = ClusterStatus::Node;
-  static constexpr auto kFields =
-      FieldsOf<N>(&N::info, &N::alive, &N::last_heartbeat_ms_ago, &N::replicas);
-};
-
-template <>
-struct Schema<ClusterStatus::Replica> {
-  using R = ClusterStatus::Replica;
-  static constexpr auto kFields = FieldsOf<R>(&R::info, &R::live, &R::applied, &R::lag,
-                                              &R::store_bytes, &R::failure, &R::point_count);
-};
-
-template <>
-struct Schema<ClusterStatus::Group> {
-  using G = ClusterStatus::Group;
-  static constexpr auto kFields =
-      FieldsOf<G>(&G::collection, &G::group, &G::epoch, &G::replica_count, &G::leader, &G::term,
-                  &G::replicas, &G::blocked_reason, &G::range);
-};
-
-template <>
-struct Schema<ClusterStatus> {
-  using S = ClusterStatus;
-  static constexpr auto kFields = FieldsOf<S>(&S::cluster_id, &S::map_version, &S::placement_leader,
-                                              &S::nodes, &S::groups, &S::placement_error);
-};
-
-// Changes ------------------------------------------------------------------------
-
-template <>
-struct Schema<SetReplicationFactor> {
-  using C = SetReplicationFactor;
-  static constexpr auto kFields = FieldsOf<C>(&C::collection, &C::replication_factor);
-};
-
-template <>
-struct Schema<MoveReplica> {
-  using C = MoveReplica;
-  static constexpr auto kFields = FieldsOf<C>(&C::shard, &C::from, &C::to);
-};
-
-template <>
-struct Schema<TransferLeadership> {
-  using C = TransferLeadership;
-  static constexpr auto kFields = FieldsOf<C>(&C::shard, &C::to);
-};
-
-template <>
-struct Schema<SetPayloadIndex> {
-  using C = SetPayloadIndex;
-  static constexpr auto kFields = FieldsOf<C>(&C::collection, &C::field, &C::index);
-};
-
-template <>
-struct Schema<RecoverShard> {
-  using C = RecoverShard;
-  static constexpr auto kFields = FieldsOf<C>(&C::shard, &C::accept_data_loss);
-};
-
-template <>
-struct Schema<CollectionSettings> {
-  using C = CollectionSettings;
-  static constexpr auto kFields = FieldsOf<C>(&C::config, &C::attributes);
-};
-
-template <>
-struct Schema<ChangeSettings> {
-  static constexpr auto kFields =
-      FieldsOf<ChangeSettings>(&ChangeSettings::from, &ChangeSettings::to);
-};
-
-template <>
-struct Schema<ForceDropCollection> {
-  static constexpr auto kFields = FieldsOf<ForceDropCollection>(&ForceDropCollection::name);
-};
-
-template <>
-struct Schema<AliasChange> {
-  using C = AliasChange;
-  static constexpr auto kFields = FieldsOf<C>(&C::alias, &C::collection, &C::rename_from);
-};
-
-template <>
-struct Schema<ChangeAliases> {
-  static constexpr auto kFields = FieldsOf<ChangeAliases>(&ChangeAliases::changes);
-};
-
-template <>
-struct Schema<ForceChangeAliases> {
-  static constexpr auto kFields = FieldsOf<ForceChangeAliases>(&ForceChangeAliases::changes);
-};
-
-// Schema for the changes whose only field is a node id.
-template <typename Change>
-requires requires(Change change) {
-  { change.node } -> std::same_as<NodeId&>;
-  requires sizeof(Change) == sizeof(NodeId);
+void WriteRoles(const Roles& roles, peer::Roles* out) {
+  out->set_placement(roles.placement);
+  out->set_worker(roles.worker);
+  out->set_gateway(roles.gateway);
 }
-struct Schema<Change> {
-  static constexpr auto kFields = FieldsOf<Change>(&Change::node);
+
+Roles ReadRoles(const peer::Roles& in) { return {in.placement(), in.worker(), in.gateway()}; }
+
+void WriteReport(const ReplicaReport& report, peer::ReplicaReport* out) {
+  out->set_shard(report.shard.value());
+  out->set_replica(report.replica.value());
+  out->set_is_leader(report.is_leader);
+  out->set_term(report.term.value());
+  out->set_conf_version(report.conf_version);
+  cluster::ToProto(report.stats, out->mutable_stats());
+  out->set_failure(report.failure);
+  out->set_fence_version(report.fence_version);
+}
+
+Status ReadReport(const peer::ReplicaReport& in, ReplicaReport* out) {
+  out->shard = ShardId(in.shard());
+  out->replica = ReplicaId(in.replica());
+  out->is_leader = in.is_leader();
+  out->term = Term(in.term());
+  out->conf_version = in.conf_version();
+  out->failure = in.failure();
+  out->fence_version = in.fence_version();
+  return cluster::FromProto(in.stats(), &out->stats);
+}
+
+void WriteNodeStatus(const ClusterStatus::Node& node, peer::ClusterStatus::Node* out) {
+  catalog_proto::ToProto(node.info, out->mutable_info());
+  out->set_alive(node.alive);
+  if (node.last_heartbeat_ms_ago.has_value()) {
+    out->set_last_heartbeat_ms_ago(*node.last_heartbeat_ms_ago);
+  }
+  for (const ReplicaReport& report : node.replicas) WriteReport(report, out->add_replicas());
+}
+
+Status ReadNodeStatus(const peer::ClusterStatus::Node& in, ClusterStatus::Node* out) {
+  VECTRON_ASSIGN_OR_RETURN(out->info, catalog_proto::FromProto(in.info()));
+  out->alive = in.alive();
+  if (in.has_last_heartbeat_ms_ago()) out->last_heartbeat_ms_ago = in.last_heartbeat_ms_ago();
+  for (const peer::ReplicaReport& report : in.replicas()) {
+    VECTRON_RETURN_IF_ERROR(ReadReport(report, &out->replicas.emplace_back()));
+  }
+  return OkStatus();
+}
+
+void WriteGroupStatus(const ClusterStatus::Group& group, peer::ClusterStatus::Group* out) {
+  out->set_collection(group.collection);
+  out->set_group(group.group.value());
+  out->set_range_version(group.epoch.version);
+  out->set_conf_version(group.epoch.conf_version);
+  out->set_replica_count(group.replica_count);
+  if (group.leader.has_value()) out->set_leader(group.leader->value());
+  out->set_term(group.term.value());
+  out->set_blocked_reason(group.blocked_reason);
+  out->set_hash_first(group.range.first);
+  out->set_hash_last(group.range.last);
+  for (const ClusterStatus::Replica& replica : group.replicas) {
+    peer::ClusterStatus::Replica* message = out->add_replicas();
+    catalog_proto::ToProto(replica.info, message->mutable_info());
+    message->set_live(replica.live);
+    message->set_applied(replica.applied.value());
+    message->set_lag(replica.lag);
+    message->set_store_bytes(replica.store_bytes);
+    message->set_failure(replica.failure);
+    message->set_point_count(replica.point_count);
+  }
+}
+
+Status ReadGroupStatus(const peer::ClusterStatus::Group& in, ClusterStatus::Group* out) {
+  out->collection = in.collection();
+  out->group = GroupId(in.group());
+  out->epoch = {in.range_version(), in.conf_version()};
+  out->replica_count = in.replica_count();
+  if (in.has_leader()) out->leader = NodeId(in.leader());
+  out->term = Term(in.term());
+  out->blocked_reason = in.blocked_reason();
+  out->range = {in.hash_first(), in.hash_last()};
+  for (const peer::ClusterStatus::Replica& message : in.replicas()) {
+    ClusterStatus::Replica& replica = out->replicas.emplace_back();
+    VECTRON_ASSIGN_OR_RETURN(replica.info, catalog_proto::FromProto(message.info()));
+    replica.live = message.live();
+    replica.applied = LogIndex(message.applied());
+    replica.lag = message.lag();
+    replica.store_bytes = message.store_bytes();
+    replica.failure = message.failure();
+    replica.point_count = message.point_count();
+  }
+  return OkStatus();
+}
+
+// A visitor for ClusterChange.
+struct ClusterChangeWriter {
+  void operator()(const SetReplicationFactor& change) const {
+    out->mutable_set_replication_factor()->set_collection(change.collection);
+    out->mutable_set_replication_factor()->set_replication_factor(change.replication_factor);
+  }
+  void operator()(const MoveReplica& change) const {
+    out->mutable_move_replica()->set_shard(change.shard.value());
+    out->mutable_move_replica()->set_from_node(change.from.value());
+    out->mutable_move_replica()->set_to_node(change.to.value());
+  }
+  void operator()(const TransferLeadership& change) const {
+    out->mutable_transfer_leadership()->set_shard(change.shard.value());
+    out->mutable_transfer_leadership()->set_to_node(change.to.value());
+  }
+  void operator()(const DrainNode& change) const { out->set_drain_node(change.node.value()); }
+  void operator()(const UndrainNode& change) const { out->set_undrain_node(change.node.value()); }
+  void operator()(const RemoveNode& change) const { out->set_remove_node(change.node.value()); }
+  void operator()(const AddPlacementMember& change) const {
+    out->set_add_placement_member(change.node.value());
+  }
+  void operator()(const RemovePlacementMember& change) const {
+    out->set_remove_placement_member(change.node.value());
+  }
+  void operator()(const SetPayloadIndex& change) const {
+    catalog_proto::ToProto(change, out->mutable_set_payload_index());
+  }
+  void operator()(const RecoverShard& change) const {
+    out->mutable_recover_shard()->set_shard(change.shard.value());
+    out->mutable_recover_shard()->set_accept_data_loss(change.accept_data_loss);
+  }
+  void operator()(const ChangeSettings& change) const {
+    catalog_proto::ToProto(change, out->mutable_change_settings());
+  }
+  void operator()(const ChangeAliases& change) const {
+    catalog_proto::ToProto(change, out->mutable_change_aliases());
+  }
+  void operator()(const ForceDropCollection& change) const {
+    out->mutable_force_drop_collection()->set_name(change.name);
+  }
+  void operator()(const ForceChangeAliases& change) const {
+    catalog_proto::ToProto(ChangeAliases{change.changes}, out->mutable_force_change_aliases());
+  }
+
+  peer::ClusterChange* out;
 };
 
-}  // namespace wire
+StatusOr<ClusterChange> ReadClusterChange(const peer::ClusterChange& in) {
+  using Message = peer::ClusterChange;
+  switch (in.change_case()) {
+    case Message::kSetReplicationFactor:
+      return SetReplicationFactor{in.set_replication_factor().collection(),
+                                  in.set_replication_factor().replication_factor()};
+    case Message::kMoveReplica:
+      return MoveReplica{ShardId(in.move_replica().shard()), NodeId(in.move_replica().from_node()),
+                         NodeId(in.move_replica().to_node())};
+    case Message::kTransferLeadership:
+      return TransferLeadership{ShardId(in.transfer_leadership().shard()),
+                                NodeId(in.transfer_leadership().to_node())};
+    case Message::kDrainNode:
+      return DrainNode{NodeId(in.drain_node())};
+    case Message::kUndrainNode:
+      return UndrainNode{NodeId(in.undrain_node())};
+    case Message::kRemoveNode:
+      return RemoveNode{NodeId(in.remove_node())};
+    case Message::kAddPlacementMember:
+      return AddPlacementMember{NodeId(in.add_placement_member())};
+    case Message::kRemovePlacementMember:
+      return RemovePlacementMember{NodeId(in.remove_placement_member())};
+    case Message::kSetPayloadIndex:
+      return catalog_proto::FromProto(in.set_payload_index());
+    case Message::kRecoverShard:
+      return RecoverShard{ShardId(in.recover_shard().shard()),
+                          in.recover_shard().accept_data_loss()};
+    case Message::kChangeSettings:
+      return catalog_proto::FromProto(in.change_settings());
+    case Message::kChangeAliases:
+      return catalog_proto::FromProto(in.change_aliases());
+    case Message::kForceDropCollection:
+      return ForceDropCollection{in.force_drop_collection().name()};
+    case Message::kForceChangeAliases:
+      return ForceChangeAliases{catalog_proto::FromProto(in.force_change_aliases()).changes};
+    case Message::CHANGE_NOT_SET:
+      break;
+  }
+  return InvalidArgument("this node does not know the change; it may need a newer release");
+}
 
-VECTRON_DEFINE_CODEC(EmptyRequest);
-VECTRON_DEFINE_CODEC(CollectionSettings);
-VECTRON_DEFINE_CODEC(CollectionInfo);
-VECTRON_DEFINE_CODEC(ClusterMapPtr);
-VECTRON_DEFINE_CODEC(ClusterChange);
-VECTRON_DEFINE_CODEC(RegisterRequest);
-VECTRON_DEFINE_CODEC(RegisterResponse);
-VECTRON_DEFINE_CODEC(HeartbeatRequest);
-VECTRON_DEFINE_CODEC(HeartbeatResponse);
-VECTRON_DEFINE_CODEC(ClusterStatus);
-VECTRON_DEFINE_CODEC(std::string);
-VECTRON_DEFINE_CODEC(uint64_t);
-VECTRON_DEFINE_CODEC(bool);
+}  // namespace
+
+void ToProto(const EmptyRequest&, google::protobuf::Empty*) {}
+
+Status FromProto(const google::protobuf::Empty&, EmptyRequest*) { return OkStatus(); }
+
+void ToProto(const std::string& value, google::protobuf::BytesValue* out) { out->set_value(value); }
+
+Status FromProto(const google::protobuf::BytesValue& in, std::string* out) {
+  *out = in.value();
+  return OkStatus();
+}
+
+void ToProto(const uint64_t& value, google::protobuf::UInt64Value* out) { out->set_value(value); }
+
+Status FromProto(const google::protobuf::UInt64Value& in, uint64_t* out) {
+  *out = in.value();
+  return OkStatus();
+}
+
+void ToProto(const bool& value, google::protobuf::BoolValue* out) { out->set_value(value); }
+
+Status FromProto(const google::protobuf::BoolValue& in, bool* out) {
+  *out = in.value();
+  return OkStatus();
+}
+
+void ToProto(const ProcessHello& hello, peer::ProcessHello* out) {
+  out->set_store(hello.store.value());
+  out->set_version(hello.version);
+  catalog_proto::ToProto(hello.versions, out->mutable_versions());
+  out->set_cluster_version(hello.cluster_version);
+  out->set_node(hello.node.value());
+  out->set_cluster_id(hello.cluster_id);
+  for (const std::string& address : hello.initial_members) out->add_initial_members(address);
+  for (const StoreId store : hello.initial_member_stores) {
+    out->add_initial_member_stores(store.value());
+  }
+  for (const Roles& roles : hello.initial_member_roles) {
+    WriteRoles(roles, out->add_initial_member_roles());
+  }
+  for (const std::string& address : hello.placement_addresses) {
+    out->add_placement_addresses(address);
+  }
+  WriteRoles(hello.roles, out->mutable_roles());
+  out->set_instance(hello.instance);
+  out->set_address(hello.address);
+}
+
+Status FromProto(const peer::ProcessHello& in, ProcessHello* out) {
+  out->store = StoreId(in.store());
+  out->version = in.version();
+  out->versions = catalog_proto::FromProto(in.versions());
+  out->cluster_version = in.cluster_version();
+  out->node = NodeId(in.node());
+  out->cluster_id = in.cluster_id();
+  out->initial_members.assign(in.initial_members().begin(), in.initial_members().end());
+  for (const uint64_t store : in.initial_member_stores()) {
+    out->initial_member_stores.emplace_back(store);
+  }
+  for (const peer::Roles& roles : in.initial_member_roles()) {
+    out->initial_member_roles.push_back(ReadRoles(roles));
+  }
+  out->placement_addresses.assign(in.placement_addresses().begin(), in.placement_addresses().end());
+  out->roles = ReadRoles(in.roles());
+  out->instance = in.instance();
+  out->address = in.address();
+  return OkStatus();
+}
+
+void ToProto(const CollectionSettings& settings, internal::placement::CollectionSettings* out) {
+  catalog_proto::ToProto(settings, out);
+}
+
+Status FromProto(const internal::placement::CollectionSettings& in, CollectionSettings* out) {
+  VECTRON_ASSIGN_OR_RETURN(*out, catalog_proto::FromProto(in));
+  return OkStatus();
+}
+
+void ToProto(const CollectionInfo& info, internal::placement::Collection* out) {
+  catalog_proto::ToProto(info, out);
+}
+
+Status FromProto(const internal::placement::Collection& in, CollectionInfo* out) {
+  VECTRON_ASSIGN_OR_RETURN(*out, catalog_proto::FromProto(in));
+  return OkStatus();
+}
+
+void ToProto(const ClusterMapPtr& map, peer::ClusterMap* out) {
+  out->set_version(map->version);
+  out->set_cluster_id(map->cluster_id);
+  out->set_cluster_version(map->cluster_version);
+  for (const auto& [name, info] : map->collections) {
+    catalog_proto::ToProto(info, out->add_collections());
+  }
+  for (const NodeInfo& node : map->nodes) catalog_proto::ToProto(node, out->add_nodes());
+  catalog_proto::ToProto(map->placement, out->mutable_placement());
+  for (const Tombstone& tombstone : map->tombstones) {
+    catalog_proto::ToProto(tombstone, out->add_tombstones());
+  }
+}
+
+Status FromProto(const peer::ClusterMap& in, ClusterMapPtr* out) {
+  auto map = std::make_shared<ClusterMap>();
+  map->version = in.version();
+  map->cluster_id = in.cluster_id();
+  map->cluster_version = in.cluster_version();
+  for (const auto& collection : in.collections()) {
+    VECTRON_ASSIGN_OR_RETURN(CollectionInfo info, catalog_proto::FromProto(collection));
+    if (!map->collections.emplace(collection.settings().name(), std::move(info)).second) {
+      return InvalidArgument("two collections have the same name");
+    }
+  }
+  for (const auto& node : in.nodes()) {
+    VECTRON_ASSIGN_OR_RETURN(map->nodes.emplace_back(), catalog_proto::FromProto(node));
+  }
+  VECTRON_ASSIGN_OR_RETURN(map->placement, catalog_proto::FromProto(in.placement()));
+  for (const auto& tombstone : in.tombstones()) {
+    map->tombstones.push_back(catalog_proto::FromProto(tombstone));
+  }
+  *out = std::move(map);
+  return OkStatus();
+}
+
+void ToProto(const ClusterChange& change, peer::ClusterChange* out) {
+  std::visit(ClusterChangeWriter{out}, change);
+}
+
+Status FromProto(const peer::ClusterChange& in, ClusterChange* out) {
+  VECTRON_ASSIGN_OR_RETURN(*out, ReadClusterChange(in));
+  return OkStatus();
+}
+
+void ToProto(const RegisterRequest& request, peer::RegisterRequest* out) {
+  catalog_proto::DescribeNode(request.Node(), out->mutable_node());
+  out->set_cluster_id(request.cluster_id);
+  catalog_proto::ToProto(request.generation, out->mutable_generation());
+}
+
+Status FromProto(const peer::RegisterRequest& in, RegisterRequest* out) {
+  NodeInfo node = catalog_proto::DescribedNode(in.node());
+  *out = {.store = node.store,
+          .node = node.node,
+          .cluster_id = in.cluster_id(),
+          .addresses = std::move(node.addresses),
+          .roles = node.roles,
+          .labels = std::move(node.labels),
+          .generation = catalog_proto::FromProto(in.generation()),
+          .versions = node.versions};
+  return OkStatus();
+}
+
+void ToProto(const RegisterResponse& response, peer::RegisterResponse* out) {
+  out->set_node(response.node.value());
+  out->set_cluster_id(response.cluster_id);
+}
+
+Status FromProto(const peer::RegisterResponse& in, RegisterResponse* out) {
+  *out = {NodeId(in.node()), in.cluster_id()};
+  return OkStatus();
+}
+
+void ToProto(const HeartbeatRequest& request, peer::HeartbeatRequest* out) {
+  out->set_node(request.node.value());
+  out->set_map_version(request.map_version);
+  for (const ReplicaReport& report : request.replicas) WriteReport(report, out->add_replicas());
+  for (const Tombstone& tombstone : request.destroyed) {
+    catalog_proto::ToProto(tombstone, out->add_destroyed());
+  }
+  out->set_has_resource_alarm(request.has_resource_alarm);
+  catalog_proto::ToProto(request.versions, out->mutable_versions());
+}
+
+Status FromProto(const peer::HeartbeatRequest& in, HeartbeatRequest* out) {
+  out->node = NodeId(in.node());
+  out->map_version = in.map_version();
+  for (const peer::ReplicaReport& report : in.replicas()) {
+    VECTRON_RETURN_IF_ERROR(ReadReport(report, &out->replicas.emplace_back()));
+  }
+  for (const auto& tombstone : in.destroyed()) {
+    out->destroyed.push_back(catalog_proto::FromProto(tombstone));
+  }
+  out->has_resource_alarm = in.has_resource_alarm();
+  out->versions = catalog_proto::FromProto(in.versions());
+  return OkStatus();
+}
+
+void ToProto(const HeartbeatResponse& response, peer::HeartbeatResponse* out) {
+  out->set_map_version(response.map_version);
+  for (const LeaderTransfer& transfer : response.transfers) {
+    peer::HeartbeatResponse::LeaderTransfer* message = out->add_transfers();
+    message->set_shard(transfer.shard.value());
+    message->set_term(transfer.term.value());
+    message->set_to(transfer.to.value());
+  }
+}
+
+Status FromProto(const peer::HeartbeatResponse& in, HeartbeatResponse* out) {
+  out->map_version = in.map_version();
+  for (const peer::HeartbeatResponse::LeaderTransfer& transfer : in.transfers()) {
+    out->transfers.push_back(
+        {ShardId(transfer.shard()), Term(transfer.term()), ReplicaId(transfer.to())});
+  }
+  return OkStatus();
+}
+
+void ToProto(const ClusterStatus& status, peer::ClusterStatus* out) {
+  out->set_cluster_id(status.cluster_id);
+  out->set_map_version(status.map_version);
+  out->set_cluster_version(status.cluster_version);
+  if (status.placement_leader.has_value()) {
+    out->set_placement_leader(status.placement_leader->value());
+  }
+  for (const ClusterStatus::Node& node : status.nodes) WriteNodeStatus(node, out->add_nodes());
+  for (const ClusterStatus::Group& group : status.groups) {
+    WriteGroupStatus(group, out->add_groups());
+  }
+  out->set_placement_error(status.placement_error);
+}
+
+Status FromProto(const peer::ClusterStatus& in, ClusterStatus* out) {
+  out->cluster_id = in.cluster_id();
+  out->map_version = in.map_version();
+  out->cluster_version = in.cluster_version();
+  if (in.has_placement_leader()) out->placement_leader = NodeId(in.placement_leader());
+  for (const peer::ClusterStatus::Node& node : in.nodes()) {
+    VECTRON_RETURN_IF_ERROR(ReadNodeStatus(node, &out->nodes.emplace_back()));
+  }
+  for (const peer::ClusterStatus::Group& group : in.groups()) {
+    VECTRON_RETURN_IF_ERROR(ReadGroupStatus(group, &out->groups.emplace_back()));
+  }
+  out->placement_error = in.placement_error();
+  return OkStatus();
+}
 
 }  // namespace vectron::cluster

@@ -4,10 +4,12 @@
 #include <google/protobuf/unknown_field_set.h>
 #include <gtest/gtest.h>
 
+#include "cluster/peer/convert_placement.h"
 #include "cluster/peer/convert_worker.h"
 #include "cluster/peer/relay_service.h"
 #include "cluster/peer/testing/any_value.h"
 #include "cluster/placement_api.h"
+#include "cluster/raft/convert_raft.h"
 #include "cluster/worker_api.h"
 
 namespace vectron::cluster {
@@ -28,7 +30,8 @@ using Types =
                      CompactRequest, CompactResult, VerifyRequest, ContentHash, ForwardRequest,
                      ForwardResponse, CollectionSettings, CollectionInfo, ClusterMapPtr,
                      ClusterChange, RegisterRequest, RegisterResponse, HeartbeatRequest,
-                     HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool>;
+                     HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool, ProcessHello,
+                     StreamHello, MessageFrame, SnapshotOffer, SnapshotProgress, SnapshotChunk>;
 TYPED_TEST_SUITE(RoundTripTest, Types);
 
 TYPED_TEST(RoundTripTest, PreservesEveryField) {
@@ -51,6 +54,25 @@ TYPED_TEST(RoundTripTest, RejectsTruncatedField) {
     const StatusOr<TypeParam> read = Decode<TypeParam>(std::string_view(bytes).substr(0, size));
     EXPECT_EQ(ReasonOf(read.status()), Reason::kInvalidArgument) << size;
   }
+}
+
+TYPED_TEST(RoundTripTest, IgnoresAFieldFromANewerRelease) {
+  const TypeParam value = AnyValue<TypeParam>(1);
+  const StatusOr<TypeParam> read = Decode<TypeParam>(Encode(value) + "\xa0\x06\x01");  // field 100
+  ASSERT_TRUE(read.ok()) << read.status();
+  EXPECT_TRUE(Same(*read, value));
+}
+
+TEST(ConvertPlacementTest, RejectsValuesThatItCannotRepresent) {
+  EXPECT_EQ(ReasonOf(Decode<ClusterChange>("\xa0\x06\x01").status()), Reason::kInvalidArgument);
+
+  internal::placement::Collection collection;
+  const auto decode = [&] { return Decode<CollectionInfo>(collection.SerializeAsString()); };
+  EXPECT_EQ(ReasonOf(decode().status()), Reason::kInvalidArgument) << "no shards";
+  auto* replica = collection.add_shards()->add_replicas();
+  EXPECT_TRUE(decode().ok());
+  replica->set_state(99);
+  EXPECT_EQ(ReasonOf(decode().status()), Reason::kInvalidArgument);
 }
 
 }  // namespace

@@ -5,28 +5,12 @@
 
 #include <utility>
 
-#include "cluster/peer/schema_data.h"
-#include "cluster/peer/wire_value.h"
+#include "cluster/peer/convert_placement.h"
 
 namespace vectron::cluster {
-namespace wire {
-
-// New fields must be appended at the end.
-template <>
-struct Schema<ProcessHello> {
-  using H = ProcessHello;
-  static constexpr auto kFields =
-      FieldsOf<H>(&H::store, &H::version, &H::node, &H::cluster_id, &H::initial_members,
-                  &H::initial_member_stores, &H::placement_addresses, &H::roles,
-                  &H::initial_member_roles, &H::instance, &H::protocol, &H::address);
-};
-
-}  // namespace wire
-
-VECTRON_DEFINE_CODEC(ProcessHello);
 
 HelloService::HelloService(ProcessHello hello, const IdentityService* identity)
-    : ValueService("vectron.internal.Hello"), hello_(std::move(hello)) {
+    : ValueService("vectron.peer.Hello"), hello_(std::move(hello)) {
   AddCall<EmptyRequest, ProcessHello>(
       "Hello", [this, identity](ValueCall<EmptyRequest, ProcessHello>* call, EmptyRequest) {
         ProcessHello now;
@@ -56,7 +40,7 @@ void FetchHello(PeerChannels* channels, const std::string& address, Deadline dea
                 Callback<ProcessHello> done, const ExpectedPeer& expected) {
   const auto channel = channels->To(address, expected);
   if (!channel.ok()) return done(channel.status());
-  channels->Call(channel->get(), {.method = "/vectron.internal.Hello/Hello", .deadline = deadline},
+  channels->Call(channel->get(), {.method = "/vectron.peer.Hello/Hello", .deadline = deadline},
                  EmptyRequest(), std::move(done));
 }
 

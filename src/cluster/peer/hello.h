@@ -32,8 +32,9 @@ struct ProcessHello {
   std::vector<Roles> initial_member_roles;
   // Random for each process start. Distinguishes two processes with the same store id.
   uint64_t instance = 0;
-  // The node's kPeerProtocol, or 1 if it did not send the field.
-  uint32_t protocol = 1;
+  // The cluster versions that the node supports, and the current one, or 0 if it does not know it.
+  VersionRange versions;
+  ClusterVersion cluster_version = 0;
   // Advertised HOST:PORT; filled in by the service.
   std::string address;
 

@@ -5,6 +5,8 @@
 #include <cstdint>
 #include <utility>
 
+#include "cluster/peer/convert_placement.h"
+
 namespace vectron::cluster {
 namespace {
 
@@ -15,7 +17,7 @@ constexpr std::chrono::seconds kMapPollTimeout{2};
 
 MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
                          PlacementClient* placement, const std::vector<std::string>& seeds)
-    : ValueService("vectron.internal.MapExchange"),
+    : ValueService("vectron.peer.MapExchange"),
       channels_(*channels),
       directory_(*directory),
       placement_(*placement) {
@@ -50,7 +52,7 @@ ClusterMapPtr MapExchange::Poll() {
       if (map.ok() && *map != nullptr) placement_.Learn(*map);
     };
     channels_.Call(peers[next_peer_++ % peers.size()].get(),
-                   {.method = "/vectron.internal.MapExchange/GetNewer",
+                   {.method = "/vectron.peer.MapExchange/GetNewer",
                     .deadline = SystemClock().Now() + kMapPollTimeout},
                    known_version, std::move(learn));
   }

@@ -30,7 +30,11 @@ class PeerDirectory {
   std::optional<NodeInfo> Find(NodeId node) const;
   std::vector<NodeInfo> All() const;
 
-  // Increases with every change.
+  // The cluster version of the newest map, or 0 before the first one.
+  ClusterVersion cluster_version() const { return cluster_version_.load(); }
+  void set_cluster_version(ClusterVersion version) { cluster_version_.store(version); }
+
+  // Increases with every change to an entry.
   uint64_t version() const { return version_.load(std::memory_order_acquire); }
 
  private:
@@ -43,6 +47,7 @@ class PeerDirectory {
   std::map<NodeId, NodeInfo> nodes_ ABSL_GUARDED_BY(mutex_);
   std::map<NodeId, Move> moves_ ABSL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> version_{1};
+  std::atomic<ClusterVersion> cluster_version_{0};
 };
 
 }  // namespace vectron::cluster

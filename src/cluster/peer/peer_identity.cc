@@ -5,7 +5,9 @@
 
 #include <utility>
 
-#include "cluster/peer/wire_value.h"
+#include "cluster/catalog_proto.h"
+#include "cluster/peer/convert.h"
+#include "vectron/peer/placement.pb.h"
 
 namespace vectron::cluster {
 
@@ -15,21 +17,30 @@ struct IdentityService::Introduction {
   net::Resolver::HostIps known_hosts;
 };
 
-namespace wire {
+VECTRON_DECLARE_PROTO(IdentityService::Introduction, peer::Introduction);
 
-template <>
-struct Schema<PeerIdentity> {
-  using I = PeerIdentity;
-  static constexpr auto kFields = FieldsOf<I>(&I::cluster_id, &I::store, &I::address);
-};
+void ToProto(const IdentityService::Introduction& value, peer::Introduction* out) {
+  out->set_cluster_id(value.sender.cluster_id);
+  out->set_store(value.sender.store.value());
+  out->set_address(value.sender.address);
+  catalog_proto::ToProto(value.sender.versions, out->mutable_versions());
+  out->set_ip(value.ip);
+  for (const auto& [name, ip] : value.known_hosts) {
+    peer::Introduction::Host* host = out->add_known_hosts();
+    host->set_name(name);
+    host->set_ip(ip);
+  }
+}
 
-template <>
-struct Schema<IdentityService::Introduction> {
-  using I = IdentityService::Introduction;
-  static constexpr auto kFields = FieldsOf<I>(&I::sender, &I::ip, &I::known_hosts);
-};
-
-}  // namespace wire
+Status FromProto(const peer::Introduction& message, IdentityService::Introduction* out) {
+  out->sender = {message.cluster_id(), StoreId(message.store()), message.address(),
+                 catalog_proto::FromProto(message.versions())};
+  out->ip = message.ip();
+  for (const peer::Introduction::Host& host : message.known_hosts()) {
+    out->known_hosts.emplace_back(host.name(), host.ip());
+  }
+  return OkStatus();
+}
 
 namespace {
 
@@ -56,14 +67,17 @@ class IdentityService::Handshake final : public net::ClientHandshake {
     if (ReasonOf(response.status()) == Reason::kUnknownRoute) return OkStatus();
     VECTRON_RETURN_IF_ERROR(response.status());
     const StatusOr<PeerIdentity> peer = service_->ReadIntroduction(*response, /*ip=*/"");
-    // A seed may speak another protocol version, which the Hello call then reports.
-    if (!peer.ok()) return expected_.store == StoreId() ? OkStatus() : peer.status();
+    if (!peer.ok()) return peer.status();
     // A call addressed to any node may go through a load balancer, whose IP address must not be
     // recorded as the node's.
     const bool wants_any_node = expected_.store == StoreId() && !expected_.is_member &&
                                 !expected_.advertises_address && peer->address != address_;
     if (!wants_any_node) service_->LearnFrom({.sender = *peer}, ip);
-    if (IsExpected(*peer)) return OkStatus();
+    if (IsExpected(*peer)) {
+      // A seed must stay reachable for the Hello call, which reports its release.
+      if (expected_.store == StoreId()) return OkStatus();
+      return CheckOverlap("the node", peer->versions, "this node", service_->Self().versions);
+    }
     return MakeError(
         Reason::kUnavailable,
         fmt::format("found an unexpected node, {} (store {:016x}, cluster '{}'); DNS may be stale",
@@ -87,7 +101,7 @@ class IdentityService::Handshake final : public net::ClientHandshake {
 };
 
 IdentityService::IdentityService(std::shared_ptr<net::Resolver> resolver)
-    : ValueService("vectron.internal.Identity"), resolver_(std::move(resolver)) {
+    : ValueService("vectron.peer.Identity"), resolver_(std::move(resolver)) {
   AddCall<Introduction, Introduction>("Introduce", [this](auto* call, const Introduction& peer) {
     LearnFrom(peer, peer.ip);
     call->Finish(Introduction{Self(), "", resolver_->Observed()});

@@ -6,6 +6,7 @@
 #include "base/ids.h"
 #include "base/mutex.h"
 #include "cluster/peer/value_call.h"
+#include "model/cluster_version.h"
 #include "net/grpc/client/client_channel.h"
 #include "net/grpc/client/resolver.h"
 
@@ -15,6 +16,7 @@ struct PeerIdentity {
   std::string cluster_id;  // Empty until the node has joined a cluster.
   StoreId store;
   std::string address;  // Advertised HOST:PORT.
+  VersionRange versions = {};
 };
 
 // Constraints on the node that a connection must reach. The default accepts any node.
@@ -33,7 +35,7 @@ struct ExpectedPeer {
 class IdentityService final : public ValueService,
                               public std::enable_shared_from_this<IdentityService> {
  public:
-  static constexpr std::string_view kMethod = "/vectron.internal.Identity/Introduce";
+  static constexpr std::string_view kMethod = "/vectron.peer.Identity/Introduce";
   struct Introduction;
 
   explicit IdentityService(

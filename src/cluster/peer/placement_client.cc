@@ -247,6 +247,7 @@ void PlacementClient::Learn(const ClusterMapPtr& map) {
   nodes_.clear();
   for (const ShardReplica& replica : map->placement.replicas) nodes_.push_back(replica.node);
   members_ = nullptr;
+  directory_.set_cluster_version(map->cluster_version);
   directory_.Update(map->nodes);
 }
 

@@ -7,6 +7,7 @@
 #include <string>
 
 #include "base/sync_call.h"
+#include "cluster/peer/convert_placement.h"
 #include "cluster/peer/placement_service.h"
 #include "cluster/peer/testing/any_value.h"
 #include "cluster/peer/testing/channel_options.h"

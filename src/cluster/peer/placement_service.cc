@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "cluster/peer/convert_placement.h"
+
 namespace vectron::cluster {
 
 template <typename Request, typename Response, typename Invoke>
@@ -21,7 +23,7 @@ void PlacementService::Add(std::string_view name, Invoke invoke_api) {
 }
 
 PlacementService::PlacementService(const HelloService* hello)
-    : ValueService("vectron.internal.Placement"), hello_(*hello) {
+    : ValueService("vectron.peer.Placement"), hello_(*hello) {
   using Api = PlacementApi;
   Add<CollectionSettings, CollectionInfo>(
       "CreateCollection", [](Api& api, CollectionSettings settings, Deadline deadline, auto done) {

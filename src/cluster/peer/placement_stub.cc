@@ -2,6 +2,8 @@
 
 #include <utility>
 
+#include "cluster/peer/convert_placement.h"
+
 namespace vectron::cluster {
 namespace {
 
@@ -19,46 +21,41 @@ void PlacementStub::Call(std::string_view method, Kind kind, Deadline deadline,
 
 void PlacementStub::CreateCollection(CollectionSettings settings, Deadline deadline,
                                      Callback<CollectionInfo> done) {
-  Call("/vectron.internal.Placement/CreateCollection", Kind::kChange, deadline, settings,
+  Call("/vectron.peer.Placement/CreateCollection", Kind::kChange, deadline, settings,
        std::move(done));
 }
 
 void PlacementStub::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
-  Call("/vectron.internal.Placement/DropCollection", Kind::kChange, deadline, name,
-       std::move(done));
+  Call("/vectron.peer.Placement/DropCollection", Kind::kChange, deadline, name, std::move(done));
 }
 
 void PlacementStub::GetMap(Deadline deadline, Callback<ClusterMapPtr> done) {
-  Call("/vectron.internal.Placement/GetMap", Kind::kRead, deadline, EmptyRequest(),
-       std::move(done));
+  Call("/vectron.peer.Placement/GetMap", Kind::kRead, deadline, EmptyRequest(), std::move(done));
 }
 
 void PlacementStub::WatchMap(uint64_t known_version, Deadline deadline,
                              Callback<ClusterMapPtr> done) {
-  Call("/vectron.internal.Placement/WatchMap", Kind::kRead, deadline, known_version,
-       std::move(done));
+  Call("/vectron.peer.Placement/WatchMap", Kind::kRead, deadline, known_version, std::move(done));
 }
 
 void PlacementStub::ChangeCluster(ClusterChange change, Deadline deadline,
                                   Callback<uint64_t> done) {
-  Call("/vectron.internal.Placement/ChangeCluster", Kind::kChange, deadline, change,
-       std::move(done));
+  Call("/vectron.peer.Placement/ChangeCluster", Kind::kChange, deadline, change, std::move(done));
 }
 
 // Registration is idempotent, so it is treated as a read.
 void PlacementStub::Register(RegisterRequest request, Deadline deadline,
                              Callback<RegisterResponse> done) {
-  Call("/vectron.internal.Placement/Register", Kind::kRead, deadline, request, std::move(done));
+  Call("/vectron.peer.Placement/Register", Kind::kRead, deadline, request, std::move(done));
 }
 
 void PlacementStub::Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) {
-  Call("/vectron.internal.Placement/Heartbeat", Kind::kRead,
-       SystemClock().Now() + kHeartbeatTimeout, request, std::move(done));
+  Call("/vectron.peer.Placement/Heartbeat", Kind::kRead, SystemClock().Now() + kHeartbeatTimeout,
+       request, std::move(done));
 }
 
 void PlacementStub::GetStatus(Deadline deadline, Callback<ClusterStatus> done) {
-  Call("/vectron.internal.Placement/GetStatus", Kind::kRead, deadline, EmptyRequest(),
-       std::move(done));
+  Call("/vectron.peer.Placement/GetStatus", Kind::kRead, deadline, EmptyRequest(), std::move(done));
 }
 
 }  // namespace vectron::cluster

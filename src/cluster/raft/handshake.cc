@@ -14,7 +14,8 @@ std::string NameOf(const PeerId& id) {
 }  // namespace
 
 StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self) {
-  return {.cluster_id = self.cluster_id,
+  return {.versions = self.versions,
+          .cluster_id = self.cluster_id,
           .from = self.id,
           .to = {peer.node, peer.store},
           .address = self.address};
@@ -24,17 +25,12 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
                   const PeerDirectory& directory) {
   const std::string caller = NameOf(hello.from);
   const std::string here = NameOf(self.id);
-  if (hello.protocol != kPeerProtocol) {
-    return MakeError(
-        Reason::kIncompatibleFormat,
-        fmt::format(
-            "{} speaks protocol {}, but {} speaks {}; their Vectron versions are incompatible",
-            caller, hello.protocol, here, kPeerProtocol));
-  }
+  VECTRON_RETURN_IF_ERROR(CheckOverlap(caller, hello.versions, here, self.versions));
   if (hello.cluster_id != self.cluster_id) {
     return InvalidArgument(fmt::format("{} of cluster '{}' called {} of cluster '{}'", caller,
                                        hello.cluster_id, here, self.cluster_id));
   }
+  VECTRON_RETURN_IF_ERROR(CheckSupports(caller, hello.versions, directory.cluster_version()));
   if (hello.to != self.id) {
     return InvalidArgument(
         fmt::format("{} called {}, but found {} there", caller, NameOf(hello.to), here));

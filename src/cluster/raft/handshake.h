@@ -14,13 +14,15 @@ struct ProcessIdentity {
   std::string cluster_id;
   PeerId id;
   std::string address = {};  // The advertised address, or empty if there is none.
+  VersionRange versions = kSupportedVersions;
 };
 
 StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self);
 
-// Validates the first message of an incoming stream. Returns INCOMPATIBLE_FORMAT for a different
-// protocol version and INVALID_ARGUMENT for any other mismatch. The error names both nodes.
-// Retrying cannot succeed until one of them changes.
+// Validates the first message of an incoming stream. Returns INCOMPATIBLE_FORMAT if the sender
+// does not support the cluster version or has no version in common with this node, and
+// INVALID_ARGUMENT for any other mismatch. The error names both nodes. Retrying cannot succeed
+// until one of them changes.
 Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
                   const PeerDirectory& directory);
 bool IsRefusal(const Status& status);

@@ -46,9 +46,9 @@ void IncomingCall::Respond(std::string message) {
 void IncomingCall::OnWritten(bool ok) {
   MutexLock lock(mutex_);
   is_writing_ = false;
-  if (ok && !queued_response_.empty() && !has_ended_) {
+  if (ok && queued_response_.has_value() && !has_ended_) {
     is_writing_ = true;
-    call_->Write(std::exchange(queued_response_, {}));
+    call_->Write(*std::exchange(queued_response_, std::nullopt));
   }
   FinishIfIdle();
 }

@@ -3,6 +3,7 @@
 #include <grpcpp/support/status.h>
 
 #include <memory>
+#include <optional>
 #include <string>
 
 #include "base/mutex.h"
@@ -42,8 +43,8 @@ class IncomingCall : public net::CallHandler, public std::enable_shared_from_thi
   bool has_ended_ ABSL_GUARDED_BY(mutex_) = false;
   bool peer_closed_ ABSL_GUARDED_BY(mutex_) = false;
   grpc::Status status_ ABSL_GUARDED_BY(mutex_);
-  std::string queued_response_ ABSL_GUARDED_BY(mutex_);  // The queued response.
-  std::string message_;                                  // Destination of the pending read.
+  std::optional<std::string> queued_response_ ABSL_GUARDED_BY(mutex_);  // The queued response.
+  std::string message_;  // Destination of the pending read.
 };
 
 }  // namespace vectron::cluster

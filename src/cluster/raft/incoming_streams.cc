@@ -4,7 +4,7 @@
 #include <optional>
 #include <utility>
 
-#include "cluster/peer/convert.h"
+#include "cluster/raft/convert_raft.h"
 #include "cluster/raft/message_queue.h"
 #include "net/grpc/status.h"
 

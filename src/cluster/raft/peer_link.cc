@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "base/logging.h"
-#include "cluster/peer/convert.h"
+#include "cluster/raft/convert_raft.h"
 #include "net/grpc/status.h"
 
 namespace vectron::cluster {
@@ -24,8 +24,7 @@ constexpr std::chrono::seconds kWarningInterval{30};
 class PeerLink::Stream final : public net::ClientCall {
  public:
   Stream(std::shared_ptr<PeerLink> link, const StreamHello& hello)
-      : net::ClientCall(
-            {.method = "/vectron.internal.Raft/Messages", .message_bytes_max = 4 << 10}),
+      : net::ClientCall({.method = "/vectron.peer.Raft/Messages", .message_bytes_max = 4 << 10}),
         link_(std::move(link)),
         hello_(Encode(hello)) {}
 

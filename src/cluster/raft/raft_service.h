@@ -10,7 +10,7 @@ namespace vectron::cluster {
 // Accepts the streams on which other nodes send Raft messages and snapshots. Thread-safe.
 class RaftService final : public net::Service {
  public:
-  RaftService() : net::Service("vectron.internal.Raft") {
+  RaftService() : net::Service("vectron.peer.Raft") {
     AddMethod("Messages", [this] { return MakeIncomingMessages(&transport_); });
     AddMethod("Snapshot", [this] { return MakeIncomingSnapshot(&transport_); });
   }

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "base/sync_call.h"
-#include "cluster/peer/convert.h"
+#include "cluster/raft/convert_raft.h"
 #include "cluster/raft/testing/test_process.h"
 #include "net/grpc/client/unary_client_call.h"
 #include "net/grpc/status.h"
@@ -194,18 +194,25 @@ TEST_F(RefusalTest, RejectsKnownNodeWithNewStoreId) {
   ExpectRefused("which knows the node as node 1 (store 0000000000000065)");
 }
 
-TEST_F(RefusalTest, RejectsDifferentProtocolVersion) {
+TEST_F(RefusalTest, RejectsNodeWithoutACommonVersion) {
+  one_.options.self.versions = {5, 6};
+  two_.options.self.versions = {3, 4};
+  ExpectRefused("supports cluster versions 5-6, but node 2 (store 0000000000000066) supports 3-4");
+}
+
+TEST_F(RefusalTest, RejectsNodeThatDoesNotSupportTheClusterVersion) {
+  one_.options.self.versions = {1, 1};
+  two_.options.self.versions = {1, 2};
+  two_.directory.set_cluster_version(2);
+  ExpectRefused("the cluster is at version 2, but node 1 (store 0000000000000065) supports 1");
+}
+
+TEST_F(RefusalTest, AcceptsNodeWithAnOverlappingVersionRange) {
+  one_.options.self.versions = {1, 2};
+  two_.options.self.versions = {2, 3};
+  two_.directory.set_cluster_version(2);
   two_.Start();
-  StreamHello hello = HelloTo(two_.Info(), one_.options.self);
-  for (const uint32_t other : {kPeerProtocol - 1, kPeerProtocol + 1}) {
-    hello.protocol = other;
-    const Status status = two_.transport->Check(hello);
-    EXPECT_THAT(std::string(status.message()),
-                HasSubstr("speaks protocol " + std::to_string(other)));
-    EXPECT_THAT(std::string(status.message()), HasSubstr("node 2 (store 0000000000000066) speaks " +
-                                                         std::to_string(kPeerProtocol)));
-    EXPECT_TRUE(IsRefusal(status));
-  }
+  EXPECT_TRUE(two_.transport->Check(HelloTo(two_.Info(), one_.options.self)).ok());
 }
 
 TEST_F(RefusalTest, RejectsOversizedAddress) {
@@ -256,13 +263,13 @@ class HostileStreamTest : public RaftTransportTest {
 TEST_F(HostileStreamTest, EndsStreamWithError) {
   two_.Start();
   const std::string hello = Encode(HelloTo(two_.Info(), one_.options.self));
-  const std::string_view kMessages = "/vectron.internal.Raft/Messages";
+  const std::string_view kMessages = "/vectron.peer.Raft/Messages";
   EXPECT_EQ(ReasonOf(Call(kMessages, {"garbage"})), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Call(kMessages, {hello, "garbage"})), Reason::kInvalidArgument);
   EXPECT_TRUE(Call(kMessages, {hello, Encode(MessageFrame{{{GroupId(1), "x"}}, {}})}).ok());
   two_.receiver.WaitForMessages(kOne, 1);
 
-  const std::string_view kSnapshot = "/vectron.internal.Raft/Snapshot";
+  const std::string_view kSnapshot = "/vectron.peer.Raft/Snapshot";
   const auto offer = [&](std::vector<SnapshotFile> files) {
     return Encode(SnapshotOffer{
         HelloTo(two_.Info(), one_.options.self), 1, "name", {GroupId(1), "x"}, std::move(files)});

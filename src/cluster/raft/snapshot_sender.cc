@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "cluster/peer/convert.h"
+#include "cluster/raft/convert_raft.h"
 #include "cluster/raft/snapshot_files.h"
 #include "net/grpc/status.h"
 
@@ -110,8 +110,7 @@ class SnapshotSender::Transfer::Stream final : public net::ClientCall,
                                                public std::enable_shared_from_this<Stream> {
  public:
   Stream(std::shared_ptr<Transfer> transfer, const SnapshotOffer& offer)
-      : net::ClientCall(
-            {.method = "/vectron.internal.Raft/Snapshot", .message_bytes_max = 4 << 10}),
+      : net::ClientCall({.method = "/vectron.peer.Raft/Snapshot", .message_bytes_max = 4 << 10}),
         transfer_(std::move(transfer)),
         offer_(Encode(offer)) {}
 

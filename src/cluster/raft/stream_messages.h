@@ -7,14 +7,12 @@
 
 #include "base/ids.h"
 #include "consensus/transport.h"
+#include "model/cluster_version.h"
 
 // The messages on the streams between the Raft hosts of two nodes. All of them can be serialized
-// with peer/convert.h.
+// with convert_raft.h.
 
 namespace vectron::cluster {
-
-// The peer protocol version. Increment it for every incompatible change.
-inline constexpr uint32_t kPeerProtocol = 4;
 
 struct PeerId {
   NodeId node;
@@ -25,7 +23,7 @@ struct PeerId {
 
 // The first message of every stream. Identifies the sender and the intended recipient.
 struct StreamHello {
-  uint32_t protocol = kPeerProtocol;
+  VersionRange versions;  // The cluster versions that the sender supports.
   std::string cluster_id;
   PeerId from;
   PeerId to;
@@ -33,9 +31,7 @@ struct StreamHello {
 };
 
 // The response to an accepted StreamHello.
-struct StreamWelcome {
-  uint32_t protocol = kPeerProtocol;
-};
+struct StreamWelcome {};
 
 // A batch of Raft messages. A message that is too large for one frame is split into fragments, at
 // most one per frame, so that urgent messages can be interleaved with them.

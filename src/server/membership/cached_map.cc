@@ -2,22 +2,22 @@
 
 #include "base/atomic_file.h"
 #include "base/logging.h"
-#include "cluster/peer/convert.h"
-#include "cluster/raft/stream_messages.h"
+#include "cluster/peer/convert_placement.h"
 
 namespace vectron::server {
 namespace {
 
 constexpr std::string_view kCachedMapMagic = "VTRNLMAP";
+// A vectron.peer.ClusterMap. Files of earlier formats are ignored.
+constexpr uint32_t kCachedMapFormat = 5;
 
 std::string CachedMapPath(const std::string& dir) { return dir + "/map"; }
 
 StatusOr<cluster::ClusterMapPtr> Load(const std::string& path) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
   if (!file.has_value()) return cluster::ClusterMapPtr();
-  // The map is stored in its wire format.
   VECTRON_ASSIGN_OR_RETURN(const std::string_view bytes,
-                           UnwrapChecked(kCachedMapMagic, cluster::kPeerProtocol, *file, path));
+                           UnwrapChecked(kCachedMapMagic, kCachedMapFormat, *file, path));
   return cluster::Decode<cluster::ClusterMapPtr>(bytes);
 }
 
@@ -31,9 +31,8 @@ cluster::ClusterMapPtr LoadCachedMap(const std::string& dir) {
 }
 
 Status SaveCachedMap(const std::string& dir, const cluster::ClusterMapPtr& map) {
-  return WriteFileAtomically(
-      CachedMapPath(dir),
-      WrapWithChecksum(kCachedMapMagic, cluster::kPeerProtocol, cluster::Encode(map)));
+  return WriteFileAtomically(CachedMapPath(dir), WrapWithChecksum(kCachedMapMagic, kCachedMapFormat,
+                                                                  cluster::Encode(map)));
 }
 
 }  // namespace vectron::server

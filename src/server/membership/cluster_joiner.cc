@@ -11,7 +11,6 @@
 
 #include "base/mutex.h"
 #include "base/random.h"
-#include "cluster/raft/stream_messages.h"
 #include "server/version.h"
 
 namespace vectron::server {
@@ -63,7 +62,7 @@ ClusterJoiner::ClusterJoiner(Options options, const Environment& environment)
       responses_(std::make_shared<Responses>()) {}
 
 Status ClusterJoiner::Poll(Identity* identity) {
-  VECTRON_RETURN_IF_ERROR(CheckProtocols(*identity));
+  VECTRON_RETURN_IF_ERROR(CheckVersions(*identity));
   if (identity->store == StoreId()) return AttachGateway(identity);
   if (identity->node != NodeId()) return CheckCluster(*identity);
   if (!options_.join.empty()) return Join(options_.join, identity);
@@ -77,7 +76,8 @@ Status ClusterJoiner::Save(const Identity& identity) {
   // Persist before advertising: a bootstrap vote must never be forgotten.
   VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.dir, identity));
   if (environment_.hello != nullptr) {
-    environment_.hello->Set(HelloOf(identity, options_.peers, options_.self.roles));
+    environment_.hello->Set(
+        HelloOf(identity, options_.peers, options_.self.roles, options_.self.versions));
   }
   return OkStatus();
 }
@@ -125,16 +125,16 @@ Status ClusterJoiner::CheckCluster(const Identity& identity) {
   return MakeError(Reason::kUnavailable, "checking that the peers belong to the same cluster");
 }
 
-Status ClusterJoiner::CheckProtocols(const Identity& identity) const {
+Status ClusterJoiner::CheckVersions(const Identity& identity) const {
   MutexLock lock(responses_->mutex);
   for (const auto& [address, hello] : responses_->hellos) {
-    if (!hello.has_value() || hello->protocol == cluster::kPeerProtocol) continue;
+    if (!hello.has_value()) continue;
     if (identity.node != NodeId() && hello->cluster_id != identity.cluster_id) continue;
-    return MakeError(
-        Reason::kIncompatibleFormat,
-        fmt::format("incompatible versions: the node at {} runs vectron {} with peer protocol {}, "
-                    "but this node runs vectron {} with peer protocol {}",
-                    address, hello->version, hello->protocol, Version(), cluster::kPeerProtocol));
+    const VersionRange& own = options_.self.versions;
+    VECTRON_RETURN_IF_ERROR(
+        CheckOverlap(fmt::format("the node at {} (vectron {})", address, hello->version),
+                     hello->versions, fmt::format("this node (vectron {})", Version()), own));
+    VECTRON_RETURN_IF_ERROR(CheckSupports("this node", own, hello->cluster_version));
   }
   return OkStatus();
 }
@@ -301,6 +301,7 @@ void ClusterJoiner::Register(StoreId store) {
   request.addresses = options_.self.addresses;
   request.roles = options_.self.roles;
   request.labels = options_.self.labels;
+  request.versions = options_.self.versions;
   environment_.placement->Register(std::move(request), environment_.clock->Now() + kRegisterTimeout,
                                    [responses = responses_](auto response) {
                                      MutexLock lock(responses->mutex);
@@ -309,10 +310,11 @@ void ClusterJoiner::Register(StoreId store) {
 }
 
 cluster::ProcessHello HelloOf(const Identity& identity, const std::vector<std::string>& peers,
-                              const cluster::Roles& roles) {
+                              const cluster::Roles& roles, const VersionRange& versions) {
   cluster::ProcessHello hello;
   hello.instance = ThisInstance();
-  hello.protocol = cluster::kPeerProtocol;
+  hello.versions = versions;
+  hello.cluster_version = identity.cluster_version;
   hello.roles = roles;
   hello.store = identity.store;
   hello.version = Version();

@@ -53,8 +53,9 @@ class ClusterJoiner {
   // For a node that already has an identity, checks that the configured addresses do not belong to
   // another cluster and that no other node runs on a copy of this data directory. Probes only once.
   Status CheckCluster(const Identity& identity);
-  // Checks that every node that has responded so far uses this node's protocol version.
-  Status CheckProtocols(const Identity& identity) const;
+  // Checks that every node that has responded so far has a version in common with this node, and
+  // that this node supports the cluster version that they report.
+  Status CheckVersions(const Identity& identity) const;
   Status CheckPeer(const std::string& address, const cluster::ProcessHello& hello,
                    const Identity& identity) const;
   Status Bootstrap(Identity* identity);
@@ -81,6 +82,6 @@ class ClusterJoiner {
 
 // Builds the hello message of a node with this identity. `peers` is ClusterJoiner::Options::peers.
 cluster::ProcessHello HelloOf(const Identity& identity, const std::vector<std::string>& peers,
-                              const cluster::Roles& roles);
+                              const cluster::Roles& roles, const VersionRange& versions);
 
 }  // namespace vectron::server

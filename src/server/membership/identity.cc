@@ -40,6 +40,9 @@ std::string Encode(const Identity& identity) {
   if (identity.placement_replica != ReplicaId()) {
     text += fmt::format("placement {}\n", identity.placement_replica.value());
   }
+  if (identity.cluster_version != 0) {
+    text += fmt::format("cluster-version {}\n", identity.cluster_version);
+  }
   add("neighbour", identity.last_seen_nodes);
   return text;
 }
@@ -77,6 +80,8 @@ StatusOr<Identity> Decode(std::string_view text, const std::string& path) {
       for (Peer& initial_member : identity.initial_members) {
         if (initial_member.node == NodeId(node)) initial_member.roles = roles;
       }
+    } else if (keyword == "cluster-version") {
+      words >> identity.cluster_version;
     } else if (keyword == "founded") {
       identity.is_bootstrapped = true;
     } else if (keyword == "placement") {

@@ -29,6 +29,8 @@ struct Identity {
   ReplicaId placement_replica;
   // The cluster's nodes as of the last map, used to find them again after a restart.
   std::vector<Peer> last_seen_nodes;
+  // The cluster version as of the last map, or 0 if unknown. The data may use its formats.
+  ClusterVersion cluster_version = 0;
 
   const std::vector<Peer>& known_nodes() const {
     return last_seen_nodes.empty() ? initial_members : last_seen_nodes;

@@ -29,6 +29,7 @@ TEST(IdentityTest, AllFieldsRoundTrip) {
                               {NodeId(3), StoreId(5), "b:1", {false, true, false}},
                               {NodeId(4), StoreId(6), ""}};
   identity.is_bootstrapped = true;
+  identity.cluster_version = 7;
   identity.placement_replica = ReplicaId(2);
   identity.last_seen_nodes = {{NodeId(9), StoreId(7), "c:1"}};
   ASSERT_TRUE(SaveIdentity(dir.path(), identity).ok());

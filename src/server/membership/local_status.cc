@@ -130,6 +130,7 @@ cluster::ClusterStatus LocalStatus::Describe(std::vector<cluster::ReplicaReport>
   if (map == nullptr) return status;
   status.cluster_id = map->cluster_id;
   status.map_version = map->version;
+  status.cluster_version = map->cluster_version;
   for (const cluster::NodeInfo& info : map->nodes) {
     cluster::ClusterStatus::Node& node = status.nodes.emplace_back();
     node.info = info;

@@ -41,7 +41,8 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   network->workers_ =
       std::make_unique<cluster::WorkerStubs>(network->channels_.get(), &network->directory_);
   if (!is_stateless) VECTRON_RETURN_IF_ERROR(network->Listen(identity));
-  network->identity_->SetSelf({identity.cluster_id, identity.store, network->internal_address()});
+  network->identity_->SetSelf(
+      {identity.cluster_id, identity.store, network->internal_address(), config.versions()});
   return network;
 }
 
@@ -52,8 +53,8 @@ Status PeerNetwork::Listen(const Identity& identity) {
   options.relay = relay_.get();
   options.maps = maps_.get();
   options.identity = identity_.get();
-  auto server =
-      cluster::PeerServer::Start(options, HelloOf(identity, config_.peers, config_.roles));
+  auto server = cluster::PeerServer::Start(
+      options, HelloOf(identity, config_.peers, config_.roles, config_.versions()));
   if (!server.ok() && config_.internal_listen_required) return server.status();
   if (!server.ok()) {
     VECTRON_LOG_INFO(
@@ -69,7 +70,8 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
   channels_->SetCluster(identity.cluster_id);
   cluster::RaftTransportOptions options;
   options.identity = identity_;
-  options.self = {identity.cluster_id, {identity.node, identity.store}, internal_address()};
+  options.self = {
+      identity.cluster_id, {identity.node, identity.store}, internal_address(), config_.versions()};
   // Use the remembered addresses until a map arrives.
   directory_.Update(NodesOf(identity.known_nodes()));
   // Another node may now be at this node's previous address, and must be treated as a remote peer.

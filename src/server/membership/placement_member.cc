@@ -132,7 +132,12 @@ void PlacementMember::Leave(const cluster::Tombstone& tombstone) {
 
 void PlacementMember::RecordNodes(const cluster::ClusterMap& map) {
   std::vector<Peer> last_seen_nodes;
-  cluster::ProcessHello hello = HelloOf(identity_, {}, {});
+  if (map.cluster_version > identity_.cluster_version) {
+    VECTRON_LOG_INFO("the cluster is at version {}", map.cluster_version);
+    identity_.cluster_version = map.cluster_version;
+    is_identity_saved_ = false;
+  }
+  cluster::ProcessHello hello = HelloOf(identity_, {}, {}, options_.versions);
   for (const cluster::NodeInfo& info : map.nodes) {
     if (info.state == cluster::NodeState::kRemoved || info.addresses.internal.empty()) continue;
     last_seen_nodes.push_back({info.node, info.store, info.addresses.internal});

@@ -17,7 +17,7 @@ namespace vectron::server {
 
 // Runs this node's member of the placement group, if it has one. The first initial members get one
 // at bootstrap; afterwards this class follows the cluster map, starting or destroying the member at
-// runtime. It also saves the other nodes' addresses for the next start.
+// runtime. It also saves the other nodes' addresses and the cluster version for the next start.
 //
 // Start and Stop must be called from one thread. The other methods are thread-safe and do not
 // block.
@@ -26,6 +26,7 @@ class PlacementMember {
   struct Options {
     std::string data_dir;                   // directory of the identity file
     placement::PlacementOptions placement;  // the membership fields are filled in by this class
+    VersionRange versions;                  // advertised in hello responses
   };
   // Not owned; everything must outlive this object.
   struct Environment {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <boost/pfr/core.hpp>
+#include <concepts>
 #include <memory>
 #include <optional>
 #include <string>
@@ -10,11 +11,14 @@
 #include <vector>
 
 #include "base/random.h"
-#include "cluster/peer/wire.h"
 #include "cluster/placement_api.h"
 #include "cluster/worker_api.h"
+#include "consensus/transport.h"
 
 namespace vectron::testing {
+
+template <typename T>
+concept StringKeyedMap = std::same_as<typename T::key_type, std::string>;
 
 // Fills any plain value with random data. Structs are traversed by reflection, so new structs and
 // fields are covered automatically. Same, below, compares two such values.
@@ -82,7 +86,7 @@ class ValueFiller {
     Fill(created.get());
     *value = std::move(created);
   }
-  template <cluster::wire::StringKeyedMap Map>
+  template <StringKeyedMap Map>
   void Fill(Map* values) {
     for (size_t i = random_.Below(4); i > 0; --i) Fill(&(*values)["key " + std::to_string(i)]);
   }
@@ -111,7 +115,29 @@ class ValueFiller {
     params->set_ef(static_cast<uint32_t>(AnyNumber()));
     if (random_.Below(2) == 0) params->set_score_threshold(0);
   }
+  // These types have invariants that their messages rely on.
+  void Fill(VersionRange* versions) {
+    versions->min = static_cast<ClusterVersion>(1 + random_.Below(9));
+    versions->max = static_cast<ClusterVersion>(versions->min + random_.Below(9));
+  }
+  void Fill(PayloadIndex* index) {
+    FillFields(index);
+    if (index->type != PayloadType::kText) index->text = {};
+  }
+  void Fill(cluster::CollectionInfo* info) {
+    FillFields(info);
+    if (info->shards.empty()) Fill(&info->shards.emplace_back());
+    for (cluster::ShardInfo& shard : info->shards) shard.collection = info->id;
+  }
+  void Fill(cluster::ClusterMap* map) {
+    FillFields(map);
+    for (auto& [name, info] : map->collections) info.config.name = name;
+  }
   // These fields are not serialized.
+  void Fill(consensus::GroupMessage* message) {
+    FillFields(message);
+    message->is_urgent = false;
+  }
   void Fill(Deadline*) {}
   void Fill(const std::atomic<bool>**) {}
   void Fill(cluster::ReadOptions* read) {

@@ -1,0 +1,108 @@
+#include "cluster/raft/convert_raft.h"
+
+#include "cluster/catalog_proto.h"
+
+namespace vectron::cluster {
+namespace {
+
+// `is_urgent` matters only to the sender's queue.
+void WriteGroupMessage(const consensus::GroupMessage& message, peer::GroupMessage* out) {
+  out->set_group(message.group.value());
+  out->set_data(message.bytes);
+}
+
+consensus::GroupMessage ReadGroupMessage(const peer::GroupMessage& in) {
+  return {GroupId(in.group()), in.data()};
+}
+
+}  // namespace
+
+void ToProto(const StreamHello& hello, peer::StreamHello* out) {
+  catalog_proto::ToProto(hello.versions, out->mutable_versions());
+  out->set_cluster_id(hello.cluster_id);
+  out->set_from_node(hello.from.node.value());
+  out->set_from_store(hello.from.store.value());
+  out->set_to_node(hello.to.node.value());
+  out->set_to_store(hello.to.store.value());
+  out->set_address(hello.address);
+}
+
+Status FromProto(const peer::StreamHello& in, StreamHello* out) {
+  *out = {.versions = catalog_proto::FromProto(in.versions()),
+          .cluster_id = in.cluster_id(),
+          .from = {NodeId(in.from_node()), StoreId(in.from_store())},
+          .to = {NodeId(in.to_node()), StoreId(in.to_store())},
+          .address = in.address()};
+  return OkStatus();
+}
+
+void ToProto(const StreamWelcome&, peer::StreamWelcome*) {}
+
+Status FromProto(const peer::StreamWelcome&, StreamWelcome*) { return OkStatus(); }
+
+void ToProto(const MessageFrame& frame, peer::MessageFrame* out) {
+  for (const consensus::GroupMessage& message : frame.messages) {
+    WriteGroupMessage(message, out->add_messages());
+  }
+  if (!frame.part.has_value()) return;
+  out->mutable_part()->set_group(frame.part->group.value());
+  out->mutable_part()->set_data(frame.part->bytes);
+  out->mutable_part()->set_missing_bytes(frame.part->missing_bytes);
+}
+
+Status FromProto(const peer::MessageFrame& in, MessageFrame* out) {
+  out->messages.reserve(static_cast<size_t>(in.messages_size()));
+  for (const peer::GroupMessage& message : in.messages()) {
+    out->messages.push_back(ReadGroupMessage(message));
+  }
+  if (in.has_part()) {
+    out->part =
+        MessageFrame::Part{GroupId(in.part().group()), in.part().data(), in.part().missing_bytes()};
+  }
+  return OkStatus();
+}
+
+void ToProto(const SnapshotOffer& offer, peer::SnapshotOffer* out) {
+  ToProto(offer.hello, out->mutable_hello());
+  out->set_transfer(offer.transfer);
+  out->set_name(offer.name);
+  WriteGroupMessage(offer.message, out->mutable_message());
+  for (const SnapshotFile& file : offer.files) {
+    peer::SnapshotOffer::File* message = out->add_files();
+    message->set_path(file.path);
+    message->set_size_bytes(file.size_bytes);
+  }
+}
+
+Status FromProto(const peer::SnapshotOffer& in, SnapshotOffer* out) {
+  out->transfer = in.transfer();
+  out->name = in.name();
+  out->message = ReadGroupMessage(in.message());
+  for (const peer::SnapshotOffer::File& file : in.files()) {
+    out->files.push_back({file.path(), file.size_bytes()});
+  }
+  return FromProto(in.hello(), &out->hello);
+}
+
+void ToProto(const SnapshotProgress& progress, peer::SnapshotProgress* out) {
+  out->set_received_bytes(progress.received_bytes);
+}
+
+Status FromProto(const peer::SnapshotProgress& in, SnapshotProgress* out) {
+  out->received_bytes = in.received_bytes();
+  return OkStatus();
+}
+
+void ToProto(const SnapshotChunk& chunk, peer::SnapshotChunk* out) {
+  out->set_begin(chunk.begin);
+  out->set_data(chunk.bytes);
+  out->set_checksum(chunk.checksum);
+  out->set_is_last(chunk.is_last);
+}
+
+Status FromProto(const peer::SnapshotChunk& in, SnapshotChunk* out) {
+  *out = {in.begin(), in.data(), in.checksum(), in.is_last()};
+  return OkStatus();
+}
+
+}  // namespace vectron::cluster

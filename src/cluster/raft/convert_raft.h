@@ -1,0 +1,19 @@
+#pragma once
+
+#include "base/error.h"
+#include "cluster/peer/convert.h"
+#include "cluster/raft/stream_messages.h"
+#include "vectron/peer/raft.pb.h"
+
+// Conversions for vectron/peer/raft.proto. See peer/convert.h.
+
+namespace vectron::cluster {
+
+VECTRON_DECLARE_PROTO(StreamHello, peer::StreamHello);
+VECTRON_DECLARE_PROTO(StreamWelcome, peer::StreamWelcome);
+VECTRON_DECLARE_PROTO(MessageFrame, peer::MessageFrame);
+VECTRON_DECLARE_PROTO(SnapshotOffer, peer::SnapshotOffer);
+VECTRON_DECLARE_PROTO(SnapshotProgress, peer::SnapshotProgress);
+VECTRON_DECLARE_PROTO(SnapshotChunk, peer::SnapshotChunk);
+
+}  // namespace vectron::cluster
