@@ -1,0 +1,194 @@
+"""A cluster under load moves to the next cluster version, one node at a time.
+
+By default the old release is the binary under test with `--cluster-version-max 1`. Set
+VECTRON_OLD_BINARY to start from another build, which must support cluster version 1. It gets the
+same flag.
+"""
+
+import concurrent.futures
+import os
+import pathlib
+import re
+import threading
+import time
+
+import pytest
+
+from vectron_tools import local_cluster
+
+HOLD_BACK = ["--cluster-version-max", "1"]
+GATED_ROUTE = "/collections/aliases?force=true"  # needs cluster version 2
+CREATE_ALIAS = {"actions": [{"create_alias": {"collection_name": "docs", "alias_name": "live"}}]}
+EXIT_BAD_DATA = 4
+EXIT_REJECTED = 5
+
+
+def wait_until(condition, what, timeout_s=30):
+    deadline = time.monotonic() + timeout_s
+    while not condition():
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(0.02)
+
+
+def gauge(node, name):
+    return float(re.search(rf"^{name} (\S+)$", node.http("GET", "/metrics")[1], re.M)[1])
+
+
+def versions(node):
+    """Returns the cluster version and the sorted highest versions of the nodes."""
+    status = node.admin("status")
+    return status["cluster_version"], sorted(w["version_max"] for w in status["workers"])
+
+
+class Load:
+    """One client per node writes new points and finds each with a filter on another node.
+
+    Clients avoid the node that is being restarted, as a load balancer would, and never retry.
+    """
+
+    def __init__(self, nodes):
+        self._nodes = nodes
+        self._in_service = list(nodes)
+        self._busy = [threading.Lock() for _ in nodes]  # held by each client during a request
+        self._stop = threading.Event()
+        self._pool = concurrent.futures.ThreadPoolExecutor(len(nodes))
+        self.written = []
+        self._clients = [self._pool.submit(self._run, n) for n in range(len(nodes))]
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self._stop.set()
+        self._pool.shutdown()
+        for client in self._clients:
+            client.result()
+
+    def avoid(self, node):
+        """Returns once no request uses `node`. None puts all nodes back into service."""
+        self._in_service = [each for each in self._nodes if each is not node]
+        for lock in self._busy:
+            with lock:
+                pass
+
+    def wait_for_progress(self):
+        target = len(self.written) + 20
+        wait_until(
+            lambda: len(self.written) >= target or any(client.done() for client in self._clients),
+            "writes",
+        )
+
+    def _run(self, number):
+        point = number
+        while not self._stop.wait(0.02):
+            with self._busy[number]:
+                nodes = self._in_service
+                self._write(nodes[point % len(nodes)], point)
+                self.written.append(point)
+                self._find(nodes[(point + 1) % len(nodes)], point)
+            point += len(self._nodes)
+
+    @staticmethod
+    def _write(node, point):
+        body = {"points": [{"id": point, "vector": [point, 1], "payload": {"number": point}}]}
+        status, response = node.http("PUT", "/collections/docs/points?wait=true", body)
+        assert status == 200, (node.name, response)
+
+    @staticmethod
+    def _find(node, point):
+        body = {"query": [0, 0], "filter": {"must": [{"key": "number", "match": {"value": point}}]}}
+        status, response = node.http("POST", "/collections/docs/points/query", body)
+        assert status == 200, (node.name, response)
+        assert [hit["id"] for hit in response["result"]["points"]] == [point]
+
+
+@pytest.fixture
+def old_binary(binary):
+    return pathlib.Path(os.environ.get("VECTRON_OLD_BINARY") or binary).resolve()
+
+
+@pytest.fixture
+def old_cluster(old_binary, tmp_path):
+    cluster = local_cluster.Cluster(old_binary, tmp_path / "cluster", HOLD_BACK)
+    try:
+        yield cluster.up(3)
+    finally:
+        cluster.delete()
+
+
+def install(node, binary, hold_back):
+    """Sets the binary and the flag for the node's next start."""
+    node.binary = binary
+    if node.args[-len(HOLD_BACK) :] == HOLD_BACK:
+        del node.args[-len(HOLD_BACK) :]
+    if hold_back:
+        node.args += HOLD_BACK
+
+
+def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_path):
+    cluster = old_cluster
+    first, second, third = cluster.nodes
+    config = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 3}
+    assert first.http("PUT", "/collections/docs", config)[0] == 200
+    cluster.wait_healthy()
+
+    with Load(cluster.nodes) as load:
+
+        def restart(node, program, hold_back):
+            load.avoid(node)
+            assert node.stop() == 0
+            load.wait_for_progress()
+            install(node, program, hold_back)
+            node.start()
+            cluster.wait_healthy()
+            load.avoid(None)
+            load.wait_for_progress()
+
+        assert versions(first) == (1, [1, 1, 1])
+        restart(first, binary, hold_back=False)
+        newest = int(gauge(first, "vectron_cluster_version_max"))
+        restart(second, binary, hold_back=False)
+        assert versions(first) == (1, [1, newest, newest])
+
+        # Not even an upgraded node accepts the feature yet.
+        status, response = first.http("POST", GATED_ROUTE, CREATE_ALIAS)
+        assert status == 400, response
+        assert "requires cluster version 2" in response["status"]["error"]
+
+        # Once the first node is rolled back, it alone holds the version back.
+        restart(first, old_binary, hold_back=True)
+        restart(third, binary, hold_back=False)
+        assert versions(third) == (1, [1, newest, newest])
+
+        restart(first, binary, hold_back=False)
+        assert versions(third) == (newest, [newest] * 3)
+        status, response = first.http("POST", GATED_ROUTE, CREATE_ALIAS)
+        assert status == 200, response
+        load.wait_for_progress()
+
+    for node in cluster.nodes:
+        wait_until(lambda n=node: gauge(n, "vectron_cluster_version") == newest, "the metric")
+    assert f"cluster version {newest}" in first.client("admin", "status").stdout
+
+    # The old release can neither open an upgraded data directory nor join.
+    refusal = f"incompatible versions: the cluster is at version {newest}, but this node supports 1"
+    assert third.stop() == 0
+    install(third, old_binary, hold_back=True)
+    third.spawn()
+    assert third.wait_exit() == EXIT_BAD_DATA
+    assert f"{third.data_dir}: {refusal}" in third.log_tail()
+    install(third, binary, hold_back=False)
+    third.start()
+    ports = [f"--{name}-listen=127.0.0.1:0" for name in ("http", "grpc", "internal")]
+    for roles in ("worker", "gateway"):
+        join = ["--join", first.internal_address, "--roles", roles, "--data-dir", tmp_path / roles]
+        rejected = run("serve", *ports, *join, *HOLD_BACK)
+        assert rejected.returncode == EXIT_REJECTED
+        assert f"the cluster is at version {newest}" in rejected.stderr, rejected.stderr
+
+    cluster.wait_healthy()
+    body = {"limit": len(load.written) + 1, "with_payload": False}
+    status, response = third.http("POST", "/collections/live/points/scroll", body)
+    assert status == 200, response
+    assert [point["id"] for point in response["result"]["points"]] == sorted(load.written)
+    cluster.check_replicas()  # vectron admin verify
