@@ -356,7 +356,13 @@ void ToProto(const WriteRequest& value, peer::WriteRequest* out) {
 Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
   out->route = UnpackRoute(message.route());
   out->session = {message.session(), message.sequence(), message.acked_below()};
-  VECTRON_ASSIGN_OR_RETURN(out->op, DecodeWriteOp(message.command()));
+  const internal::ShardCommand& command = message.command();
+  // Only old log entries have these. Ignoring one would make the write unconditional.
+  if (!command.upsert_points().json_condition().empty() ||
+      !command.update_vectors().json_condition().empty()) {
+    return InvalidArgument("the condition is JSON text instead of a filter message");
+  }
+  VECTRON_ASSIGN_OR_RETURN(out->op, DecodeWriteOp(command));
   out->not_after = message.not_after();
   return OkStatus();
 }
