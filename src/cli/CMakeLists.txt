@@ -2,6 +2,7 @@ vectron_library(vectron_cli
   COLD . admin
   SOURCES
     admin/admin_command.cc
+    admin/api_keys.cc
     admin/cluster_client.cc
     admin/cluster_operation.cc
     admin/cluster_report.cc

@@ -62,6 +62,10 @@ StatusOr<ChangeSettings> FromProto(const pb::ChangeSettings& in);
 void ToProto(const ChangeAliases& change, pb::ChangeAliases* out);
 ChangeAliases FromProto(const pb::ChangeAliases& in);
 
+// Checks only the access levels. See ValidateApiKey for the rest.
+void ToProto(const ApiKey& key, pb::ApiKey* out);
+StatusOr<ApiKey> FromProto(const pb::ApiKey& in);
+
 // Write and read the fields that pb::Node and pb::RegisterNode have in common.
 template <typename Message>
 void DescribeNode(const NodeInfo& info, Message* out) {

@@ -12,6 +12,7 @@
 #include "base/clock.h"
 #include "base/ids.h"
 #include "base/string_map.h"
+#include "model/api_key.h"
 #include "model/cluster_version.h"
 #include "model/collection.h"
 #include "model/data_ops.h"
@@ -146,6 +147,7 @@ struct ClusterMap {
   PlacementGroup placement;
   std::vector<Tombstone> tombstones;  // Kept until their nodes confirm the deletion.
   ClusterVersion cluster_version = kClusterVersionMin;  // Decides which features are enabled.
+  StringMap<ApiKey> api_keys = {};                      // Keyed by ApiKey::secret_hash.
 };
 using ClusterMapPtr = std::shared_ptr<const ClusterMap>;
 
@@ -363,11 +365,25 @@ struct ForceDropCollection {
 struct ForceChangeAliases {
   std::vector<AliasChange> changes;
 };
+// Stores a named API key. Storing the same key again has no effect. Errors: INVALID_ARGUMENT if the
+// name is taken, LIMIT_EXCEEDED, or UNSUPPORTED before feature::kApiKeys.
+struct CreateApiKey {
+  ApiKey key;
+
+  bool operator==(const CreateApiKey&) const = default;
+};
+// Deletes a named API key. Errors: INVALID_ARGUMENT if it does not exist, so that a misspelled name
+// does not pass for a revocation, or UNSUPPORTED before feature::kApiKeys.
+struct RevokeApiKey {
+  std::string name;
+
+  bool operator==(const RevokeApiKey&) const = default;
+};
 using ClusterChange =
     std::variant<SetReplicationFactor, MoveReplica, TransferLeadership, DrainNode, UndrainNode,
                  RemoveNode, AddPlacementMember, RemovePlacementMember, SetPayloadIndex,
                  RecoverShard, ChangeSettings, ChangeAliases, ForceDropCollection,
-                 ForceChangeAliases>;
+                 ForceChangeAliases, CreateApiKey, RevokeApiKey>;
 
 // The placement driver's interface for workers and gateways. placement::Placement implements it in
 // process, and a gRPC stub implements it for remote nodes. Thread-safe.

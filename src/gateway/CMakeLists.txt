@@ -49,5 +49,6 @@ vectron_test(gateway_test
     parts_test.cc
     query/merge_hits_test.cc
     query/query_dispatch_test.cc
+    routing_test.cc
     strict_mode_test.cc
   DEPS vectron_gateway_testing)

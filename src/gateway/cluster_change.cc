@@ -79,6 +79,14 @@ Status Normalize(cluster::ChangeAliases* change) { return CheckAliasChanges(chan
 
 Status Normalize(cluster::ForceChangeAliases* change) { return CheckAliasChanges(change->changes); }
 
+Status Normalize(cluster::CreateApiKey* change) { return ValidateApiKey(change->key); }
+
+Status Normalize(cluster::RevokeApiKey* change) {
+  if (!change->name.empty() && change->name.size() <= kApiKeyNameBytesMax) return OkStatus();
+  return InvalidArgument(
+      fmt::format("the name of an API key must have 1 to {} bytes", kApiKeyNameBytesMax));
+}
+
 // Handles the changes whose only field is a node id.
 template <typename Change>
 Status Normalize(Change* change) {
@@ -99,6 +107,25 @@ void ForceDropCollection(Gateway* gateway, std::string name, Deadline deadline,
                            if (ReasonOf(version.status()) == Reason::kCollectionNotFound)
                              return done(false);
                            done(version.status());
+                         });
+}
+
+void IssueApiKey(Gateway* gateway, ApiKeyRequest request, int64_t now_ms, Deadline deadline,
+                 Callback<IssuedApiKey> done) {
+  IssuedApiKey issued{.secret = GenerateApiKeySecret()};
+  const int64_t lifetime_ms = int64_t{request.expires_in_seconds} * 1000;
+  issued.key = {.name = std::move(request.name),
+                .secret_hash = HashApiKeySecret(issued.secret),
+                .created_at_ms = now_ms,
+                .expires_at_ms = lifetime_ms == 0 ? 0 : now_ms + lifetime_ms,
+                .rights = std::move(request.rights),
+                .requests_per_minute_max = request.requests_per_minute_max};
+  cluster::CreateApiKey change{issued.key};
+  gateway->ChangeCluster(std::move(change), deadline,
+                         [issued = std::move(issued),
+                          done = std::move(done)](const StatusOr<uint64_t>& version) mutable {
+                           if (!version.ok()) return done(version.status());
+                           done(std::move(issued));
                          });
 }
 

@@ -15,4 +15,23 @@ Status NormalizeClusterChange(cluster::ClusterChange* change);
 void ForceDropCollection(Gateway* gateway, std::string name, Deadline deadline,
                          Callback<bool> done);
 
+// What a client asks for when it creates a named API key. See ApiKey for the fields.
+struct ApiKeyRequest {
+  std::string name;
+  Rights rights = {};
+  uint32_t expires_in_seconds = 0;  // 0 means never.
+  uint32_t requests_per_minute_max = 0;
+};
+
+struct IssuedApiKey {
+  ApiKey key;
+  std::string secret;  // Not stored anywhere, so the response is the only chance to read it.
+};
+
+// Generates a secret and stores its hash. `now_ms` is the wall-clock time. The errors are those of
+// ValidateApiKey and cluster::CreateApiKey. After OUTCOME_UNKNOWN, the name may be taken by a key
+// whose secret nobody knows.
+void IssueApiKey(Gateway* gateway, ApiKeyRequest request, int64_t now_ms, Deadline deadline,
+                 Callback<IssuedApiKey> done);
+
 }  // namespace vectron::gateway

@@ -15,7 +15,8 @@ Core::Core(GatewayOptions options)
           RoutingTable::Options{.placement = options_.placement,
                                 .clock = options_.clock,
                                 .timers = &timers_,
-                                .poll_peers = options_.poll_peers})) {
+                                .poll_peers = options_.poll_peers,
+                                .key_staleness_max = options_.key_staleness_max})) {
   routing_->Start();
 }
 

@@ -51,6 +51,7 @@ class Core {
   cluster::PlacementApi& placement() { return *options_.placement; }
   RequestMetrics& metrics() { return metrics_; }
   RoutingTable& routing() { return *routing_; }
+  const RoutingTable& routing() const { return *routing_; }
   WriteSessions& sessions() { return sessions_; }
   TimerQueue& timers() { return timers_; }
   LeaderHints& leaders() { return leaders_; }

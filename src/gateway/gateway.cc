@@ -61,6 +61,8 @@ class GatewayImpl final : public Gateway {
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
+  void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
+  StatusOr<cluster::ClusterMapPtr> KeyMap() const override { return core_.routing().KeyMap(); }
   void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                     Callback<CompactReport> done) override;
   void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
@@ -232,6 +234,19 @@ void GatewayImpl::ListCollections(Deadline deadline,
     std::sort(infos.begin(), infos.end(),
               [](const auto& a, const auto& b) { return a.config.name < b.config.name; });
     reply(std::move(infos));
+  };
+  ReadCurrentMap(&core_, ReadDeadline(deadline), std::move(list));
+}
+
+void GatewayImpl::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) {
+  auto list = [reply = Metered(Operation::kListApiKeys, std::move(done))](
+                  StatusOr<cluster::ClusterMapPtr> map) mutable {
+    if (!map.ok()) return reply(map.status());
+    std::vector<ApiKey> keys;
+    for (const auto& [hash, key] : (*map)->api_keys) keys.push_back(key);
+    std::sort(keys.begin(), keys.end(),
+              [](const ApiKey& a, const ApiKey& b) { return a.name < b.name; });
+    reply(std::move(keys));
   };
   ReadCurrentMap(&core_, ReadDeadline(deadline), std::move(list));
 }

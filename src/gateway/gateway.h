@@ -216,6 +216,14 @@ class Gateway {
   virtual void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                              Callback<uint64_t> done) = 0;
 
+  // Returns the named API keys, including expired ones, sorted by name. Linearizable. Keys are
+  // created with IssueApiKey (gateway/cluster_change.h) and revoked with ChangeCluster.
+  virtual void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) = 0;
+  // Returns the cached map, for looking up API keys. Never blocks or returns null. The map reflects
+  // every revocation older than GatewayOptions::key_staleness_max. If the gateway cannot be sure of
+  // that, it returns UNAVAILABLE.
+  virtual StatusOr<cluster::ClusterMapPtr> KeyMap() const = 0;
+
   // Makes every replica of the shard read and hash all of its data. This may take minutes, and the
   // default timeout is one hour. Errors: COLLECTION_NOT_FOUND, or INVALID_ARGUMENT if the
   // collection has no such shard.
@@ -256,6 +264,8 @@ struct GatewayOptions {
   std::chrono::milliseconds write_timeout{30'000};
   std::chrono::milliseconds read_timeout{10'000};
   std::chrono::milliseconds verify_timeout{3'600'000};
+  // How long KeyMap trusts the cached map after placement last confirmed it. 0 means forever.
+  std::chrono::milliseconds key_staleness_max{0};
 };
 
 // Creates a gateway, which starts watching the cluster map. Destroy it only after all requests have

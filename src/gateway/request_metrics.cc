@@ -21,7 +21,8 @@ constexpr std::array<const char*, kOperationCount> kOperationNames = {"create_co
                                                                       "cluster_status",
                                                                       "change_cluster",
                                                                       "verify_shard",
-                                                                      "compact_shard"};
+                                                                      "compact_shard",
+                                                                      "list_api_keys"};
 
 // Returns the error's reason, or the name of its status code if it has no reason.
 std::string LabelOf(const Status& status) {

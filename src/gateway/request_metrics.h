@@ -29,8 +29,9 @@ enum class Operation {
   kChangeCluster,
   kVerifyShard,
   kCompactShard,
+  kListApiKeys,
 };
-inline constexpr size_t kOperationCount = 17;
+inline constexpr size_t kOperationCount = 18;
 
 // The gateway's Prometheus metrics. Thread-safe.
 //

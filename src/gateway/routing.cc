@@ -14,6 +14,8 @@ using std::chrono::milliseconds;
 constexpr Duration kWatchTime = std::chrono::seconds(30);
 constexpr Duration kBackoffMin = milliseconds(20);
 constexpr Duration kBackoffMax = milliseconds(250);
+constexpr Duration kConfirmTimeout = std::chrono::seconds(2);
+constexpr Duration kConfirmRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -42,7 +44,10 @@ CollectionView FindSameCollection(cluster::ClusterMapPtr map,
 RoutingTable::RoutingTable(const Options& options)
     : options_(options), watch_backoff_(kBackoffMin) {}
 
-void RoutingTable::Start() { Watch(); }
+void RoutingTable::Start() {
+  Watch();
+  if (options_.key_staleness_max > Duration::zero()) Confirm();
+}
 
 void RoutingTable::Stop() {
   MutexLock lock(mutex_);
@@ -55,19 +60,37 @@ CachedMap RoutingTable::Cached() const {
   return cached_;
 }
 
+StatusOr<cluster::ClusterMapPtr> RoutingTable::KeyMap() const {
+  const TimePoint now = options_.clock->Now();
+  MutexLock lock(mutex_);
+  const bool is_trusted =
+      options_.key_staleness_max == Duration::zero() ||
+      (confirmed_at_.has_value() && now - *confirmed_at_ <= options_.key_staleness_max);
+  if (is_trusted && cached_.map != nullptr) return cached_.map;
+  return MakeError(Reason::kUnavailable,
+                   "this node cannot verify named API keys until it reaches placement, which "
+                   "stores the cluster metadata");
+}
+
 void RoutingTable::Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
   if (!Enter()) {
     done(MakeError(Reason::kShuttingDown, "the gateway is shutting down"));
     return;
   }
-  options_.placement->GetMap(deadline, [self = shared_from_this(), done = std::move(done)](
-                                           StatusOr<cluster::ClusterMapPtr> map) mutable {
-    if (!map.ok()) {
-      done(std::move(map));
-      return;
-    }
-    done(self->Install({*std::move(map)}));
-  });
+  options_.placement->GetMap(
+      deadline, [self = shared_from_this(), start = options_.clock->Now(),
+                 done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
+        if (!map.ok()) {
+          done(std::move(map));
+          return;
+        }
+        cluster::ClusterMapPtr installed = self->Install({*std::move(map)});
+        {
+          MutexLock lock(self->mutex_);
+          self->confirmed_at_ = std::max(self->confirmed_at_.value_or(start), start);
+        }
+        done(std::move(installed));
+      });
   Leave();
 }
 
@@ -109,7 +132,7 @@ void RoutingTable::OnWatched(StatusOr<cluster::ClusterMapPtr> result) {
     if (!Enter()) return;
     Install({options_.poll_peers ? options_.poll_peers() : nullptr, /*is_placement_down=*/true});
     Leave();
-    WatchAfter(delay);
+    RunAfter(delay, &RoutingTable::Watch);
     return;
   }
   const cluster::ClusterMapPtr before = Map();
@@ -118,15 +141,26 @@ void RoutingTable::OnWatched(StatusOr<cluster::ClusterMapPtr> result) {
     Watch();
   } else {
     // The map is unchanged. Pause to avoid a busy loop if the watch returned early.
-    WatchAfter(delay);
+    RunAfter(delay, &RoutingTable::Watch);
   }
 }
 
-void RoutingTable::WatchAfter(Duration delay) {
+void RoutingTable::Confirm() {
+  if (!Enter()) return;
+  Refresh(options_.clock->Now() + kConfirmTimeout,
+          [self = shared_from_this()](const StatusOr<cluster::ClusterMapPtr>& map) {
+            const Duration period = self->options_.key_staleness_max / 8;
+            self->RunAfter(map.ok() ? period : std::min(period, kConfirmRetryDelay),
+                           &RoutingTable::Confirm);
+          });
+  Leave();
+}
+
+void RoutingTable::RunAfter(Duration delay, void (RoutingTable::*step)()) {
   // The owner may destroy the timer queue once this table is stopped.
   if (!Enter()) return;
-  options_.timers->RunAfter(delay, [weak = weak_from_this()] {
-    if (auto self = weak.lock()) self->Watch();
+  options_.timers->RunAfter(delay, [weak = weak_from_this(), step] {
+    if (auto self = weak.lock()) std::invoke(step, *self);
   });
   Leave();
 }

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <functional>
 #include <memory>
+#include <optional>
 #include <string_view>
 #include <vector>
 
@@ -55,6 +56,7 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
     const Clock* clock = nullptr;
     TimerQueue* timers = nullptr;
     std::function<cluster::ClusterMapPtr()> poll_peers = nullptr;  // See GatewayOptions.
+    Duration key_staleness_max = Duration::zero();                 // See GatewayOptions.
   };
 
   explicit RoutingTable(const Options& options);
@@ -67,6 +69,8 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
 
   CachedMap Cached() const;
   cluster::ClusterMapPtr Map() const { return Cached().map; }
+  // See Gateway::KeyMap.
+  StatusOr<cluster::ClusterMapPtr> KeyMap() const;
 
   // Reads the map from placement. The result includes every change made before the call.
   void Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done);
@@ -76,7 +80,10 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
  private:
   void Watch();
   void OnWatched(StatusOr<cluster::ClusterMapPtr> map);
-  void WatchAfter(Duration delay);
+  void RunAfter(Duration delay, void (RoutingTable::*step)());
+  // Refreshes the map periodically. The watch is not enough to bound staleness, because the member
+  // that serves it may itself be behind.
+  void Confirm();
   // Caches `update`, except for a map that is not newer, and returns the cached map.
   cluster::ClusterMapPtr Install(CachedMap update);
   // Enter and Leave bracket each call to placement. Enter returns false once the table is stopped.
@@ -88,6 +95,8 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
   mutable Mutex mutex_;
   CondVar idle_;
   CachedMap cached_ ABSL_GUARDED_BY(mutex_);
+  // The cached map includes every change made before this time.
+  std::optional<TimePoint> confirmed_at_ ABSL_GUARDED_BY(mutex_);
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
   int calls_ ABSL_GUARDED_BY(mutex_) = 0;
   Duration watch_backoff_ ABSL_GUARDED_BY(mutex_);

@@ -144,6 +144,16 @@ void StartingGateway::ChangeCluster(cluster::ClusterChange change, Deadline dead
   }
 }
 
+void StartingGateway::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) {
+  if (Gateway* gateway = GatewayOrFail(&done)) gateway->ListApiKeys(deadline, std::move(done));
+}
+
+StatusOr<cluster::ClusterMapPtr> StartingGateway::KeyMap() const {
+  const Gateway* const gateway = gateway_.load(std::memory_order_acquire);
+  if (gateway == nullptr) return Starting();
+  return gateway->KeyMap();
+}
+
 void StartingGateway::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                                   Callback<VerifyReport> done) {
   if (Gateway* gateway = GatewayOrFail(&done)) {

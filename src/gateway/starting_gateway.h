@@ -51,6 +51,8 @@ class StartingGateway final : public Gateway {
                      Callback<uint64_t> done) override;
   void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                     Callback<CompactReport> done) override;
+  void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
+  StatusOr<cluster::ClusterMapPtr> KeyMap() const override;
   void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                    Callback<VerifyReport> done) override;
   NodeId node() const override;

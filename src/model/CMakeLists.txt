@@ -1,5 +1,6 @@
 vectron_library(vectron_model
   SOURCES
+    api_key.cc
     cluster_version.cc
     collection.cc
     payload/datetime.cc
@@ -24,7 +25,8 @@ vectron_library(vectron_model
     text/unicode.cc
     validation.cc
     write_codec.cc
-  DEPS vectron_base vectron_proto_internal vectron_proto_model vectron_icu vectron_stemmer)
+  DEPS vectron_base vectron_proto_internal vectron_proto_model vectron_icu vectron_stemmer
+       OpenSSL::Crypto)
 
 vectron_test(model_test
   SOURCES

@@ -34,6 +34,7 @@ if(VECTRON_BUILD_TESTS)
   vectron_test(placement_test
     OPTIMIZED
     SOURCES
+      api_keys_test.cc
       catalog_codec_test.cc
       catalog_simulation_test.cc
       catalog_test.cc

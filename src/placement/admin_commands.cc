@@ -112,6 +112,16 @@ StatusOr<AdminPlan> PlanChange(const cluster::ForceChangeAliases& change, const 
   return AdminPlan{ChangeAliases{change.changes}, {}};
 }
 
+StatusOr<AdminPlan> PlanChange(const cluster::CreateApiKey& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kApiKeys, view.catalog().cluster_version));
+  return AdminPlan{change, {}};
+}
+
+StatusOr<AdminPlan> PlanChange(const cluster::RevokeApiKey& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kApiKeys, view.catalog().cluster_version));
+  return AdminPlan{change, {}};
+}
+
 StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const ClusterView&) {
   SetPayloadIndex command = change;
   VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(command.field).status());

@@ -605,6 +605,32 @@ StatusOr<CommandResult> Apply(const AbortChanges& command, int64_t, Catalog* cat
   return CommandResult{0, catalog->map_version};
 }
 
+StatusOr<CommandResult> Apply(const CreateApiKey& command, int64_t, Catalog* catalog) {
+  const ApiKey& key = command.key;
+  VECTRON_RETURN_IF_ERROR(ValidateApiKey(key));
+  for (const auto& [name, other] : catalog->api_keys) {
+    if (other == key) return CommandResult{0, catalog->map_version};
+    if (name == key.name || other.secret_hash == key.secret_hash) {
+      return InvalidArgument(fmt::format("API key '{}' already exists", name));
+    }
+  }
+  if (catalog->api_keys.size() >= kApiKeysMax) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("the cluster has reached its limit of {} API keys, including "
+                                 "expired ones: revoke those that are no longer needed",
+                                 kApiKeysMax));
+  }
+  catalog->api_keys.emplace(key.name, key);
+  return CommandResult{0, ++catalog->map_version};
+}
+
+StatusOr<CommandResult> Apply(const RevokeApiKey& command, int64_t, Catalog* catalog) {
+  if (catalog->api_keys.erase(command.name) == 0) {
+    return InvalidArgument(fmt::format("API key '{}' does not exist", command.name));
+  }
+  return CommandResult{0, ++catalog->map_version};
+}
+
 StatusOr<CommandResult> ApplyBody(const Command& command, Catalog* catalog) {
   return std::visit([&](const auto& body) { return Apply(body, command.time_ms, catalog); },
                     command.body);
@@ -652,6 +678,7 @@ cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {
   for (const auto& [node, info] : catalog.nodes) map->nodes.push_back(info);
   map->placement = catalog.placement;
   map->tombstones.assign(catalog.tombstones.begin(), catalog.tombstones.end());
+  for (const auto& [name, key] : catalog.api_keys) map->api_keys.emplace(key.secret_hash, key);
   return map;
 }
 

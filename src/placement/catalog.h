@@ -41,6 +41,7 @@ struct Catalog {
   std::map<NodeId, cluster::StoreGeneration> generations;
   // The highest version that all nodes support, other than removed ones. It never decreases.
   ClusterVersion cluster_version = 1;
+  std::map<std::string, ApiKey> api_keys;  // keyed by name
 
   bool operator==(const Catalog&) const = default;
 };
@@ -172,13 +173,15 @@ struct AbortChanges {
 
 using cluster::ChangeAliases;
 using cluster::ChangeSettings;
+using cluster::CreateApiKey;
+using cluster::RevokeApiKey;
 using cluster::SetPayloadIndex;
 
 struct Command {
   int64_t time_ms = 0;  // wall time at the proposer
   std::variant<InitCluster, RegisterNode, SetNodeState, CreateCollection, DropCollection,
                SetReplicationFactor, ChangePlacement, UpdateReplicas, SetPayloadIndex, RecoverShard,
-               ChangeSettings, ChangeAliases, RaiseFences, AbortChanges>
+               ChangeSettings, ChangeAliases, RaiseFences, AbortChanges, CreateApiKey, RevokeApiKey>
       body;
   // If set, the command fails with STALE_EPOCH unless these are exactly the fences that it needs;
   // success clears their collections' marks. A change of settings raises the fence once more.

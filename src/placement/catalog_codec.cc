@@ -47,6 +47,7 @@ void ToProto(const Catalog& catalog, pb::Catalog* out) {
     entry->set_node(node.value());
     ToProto(generation, entry->mutable_generation());
   }
+  for (const auto& [name, key] : catalog.api_keys) ToProto(key, out->add_api_keys());
 }
 
 Status CheckNodes(const std::vector<cluster::ShardReplica>& replicas, const Catalog& catalog) {
@@ -89,6 +90,9 @@ StatusOr<Catalog> FromProto(const pb::Catalog& in) {
   }
   for (const pb::NodeGeneration& entry : in.generations()) {
     catalog.generations[NodeId(entry.node())] = FromProto(entry.generation());
+  }
+  for (const pb::ApiKey& key : in.api_keys()) {
+    VECTRON_ASSIGN_OR_RETURN(catalog.api_keys[key.name()], FromProto(key));
   }
   VECTRON_RETURN_IF_ERROR(CheckNodes(catalog.placement.replicas, catalog));
   for (const auto& [name, info] : catalog.collections) {

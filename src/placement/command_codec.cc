@@ -217,6 +217,19 @@ void Encode(const AbortChanges& command, pb::Command* out) {
 
 StatusOr<AbortChanges> Decode(const pb::FenceVersions& in) { return AbortChanges{FromProto(in)}; }
 
+void Encode(const CreateApiKey& command, pb::Command* out) {
+  ToProto(command.key, out->mutable_create_api_key());
+}
+
+StatusOr<CreateApiKey> Decode(const pb::ApiKey& in) {
+  VECTRON_ASSIGN_OR_RETURN(ApiKey key, FromProto(in));
+  return CreateApiKey{std::move(key)};
+}
+
+void Encode(const RevokeApiKey& command, pb::Command* out) {
+  out->set_revoke_api_key(command.name);
+}
+
 template <typename Message>
 Status DecodeInto(const Message& in, Command* command) {
   auto body = Decode(in);
@@ -255,6 +268,11 @@ Status DecodeBody(const pb::Command& in, Command* command) {
       return DecodeInto(in.raise_fences(), command);
     case pb::Command::kAbortChanges:
       return DecodeInto(in.abort_changes(), command);
+    case pb::Command::kCreateApiKey:
+      return DecodeInto(in.create_api_key(), command);
+    case pb::Command::kRevokeApiKey:
+      command->body = RevokeApiKey{in.revoke_api_key()};
+      return OkStatus();
     case pb::Command::COMMAND_NOT_SET:
       break;
   }

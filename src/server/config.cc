@@ -375,6 +375,10 @@ std::vector<Setting> ProcessSettings() {
             "number of seconds to keep serving after SIGTERM while reporting not ready, so that "
             "load balancers can remove the node",
             &ServeConfig::shutdown_delay_seconds, 0, 3600),
+      Count("key-staleness-seconds-max",
+            "maximum number of seconds that this node accepts named API keys without reaching "
+            "placement, which bounds how long a revoked key can work; 0 means no limit",
+            &ServeConfig::key_staleness_seconds_max, 0, 86'400),
       Count("cluster-version-max",
             "highest cluster version that this node supports; set it to the current version to "
             "keep a rollback possible during an upgrade",

@@ -62,6 +62,7 @@ struct ServeConfig {
   int compaction_delay_seconds_max = 300;
   uint64_t memory_limit_bytes = 0;  // 0: the cgroup limit or the physical memory
   int cluster_version_max = kClusterVersionMax;
+  int key_staleness_seconds_max = 300;  // 0: no limit
   Limits limits;
 
   // The cluster versions that this node advertises.

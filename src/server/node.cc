@@ -376,6 +376,7 @@ void Node::Serve() {
       .limits = config_.limits,
       .request_memory = request_memory_,
       .cluster_id = identity_.cluster_id,
+      .key_staleness_max = std::chrono::seconds(config_.key_staleness_seconds_max),
   });
   frontend_->Open(gateway_.get());
   const auto placement_status = [this] {

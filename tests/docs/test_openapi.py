@@ -7,7 +7,13 @@ import pytest
 
 from vectron_tools import ROOT
 
-PATH_PARAMETERS = {"collection_name": "shoes", "id": 1, "name": "team-a", "field_name": "color"}
+PATH_PARAMETERS = {
+    "collection_name": "shoes",
+    "id": 1,
+    "name": "team-a",
+    "field_name": "color",
+    "key_name": "storefront",
+}
 
 
 def convert_nullable(node):
@@ -16,6 +22,7 @@ def convert_nullable(node):
 
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text(), object_hook=convert_nullable)
+KEY_OPERATIONS = ("create_api_key", "list_api_keys", "revoke_api_key")
 OPERATIONS = {
     operation["operationId"]: (method.upper(), path.format(**PATH_PARAMETERS), operation)
     for path, methods in SPEC["paths"].items()
@@ -49,9 +56,16 @@ def shoes(shared_server):
     return shared_server
 
 
-@pytest.mark.parametrize("operation_id", sorted(OPERATIONS.keys() - {"create_collection"}))
+@pytest.mark.parametrize(
+    "operation_id", sorted(OPERATIONS.keys() - {"create_collection", *KEY_OPERATIONS})
+)
 def test_example(shoes, operation_id):
     send_example(shoes, operation_id)
+
+
+def test_api_key_examples(shared_server):
+    created, listed, _ = (send_example(shared_server, name)["result"] for name in KEY_OPERATIONS)
+    assert listed["keys"] == [created["key"]]
 
 
 def test_query_examples_find_the_expected_points(shoes):

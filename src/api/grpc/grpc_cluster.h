@@ -2,6 +2,7 @@
 
 #include "base/error.h"
 #include "cluster/placement_api.h"
+#include "gateway/cluster_change.h"
 #include "gateway/gateway.h"
 #include "vectron/v1/vectron.pb.h"
 
@@ -19,5 +20,10 @@ void FillCompactReport(const gateway::CompactReport& report,
 // Returns INVALID_ARGUMENT if the request has no change that this version supports.
 StatusOr<cluster::ClusterChange> ToClusterChange(
     const ::vectron::v1::ChangeClusterRequest& request);
+
+// Returns INVALID_ARGUMENT for an unknown access level or an incomplete tenant binding.
+StatusOr<gateway::ApiKeyRequest> ToApiKeyRequest(const ::vectron::v1::CreateApiKeyRequest& request);
+// Omits the hash of the secret.
+void FillApiKey(const ApiKey& key, ::vectron::v1::ApiKeyInfo* out);
 
 }  // namespace vectron::api

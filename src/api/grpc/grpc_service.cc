@@ -51,6 +51,9 @@ using ClusterStatusCall = Call<v1::ClusterStatusRequest, v1::ClusterStatusRespon
 using CompactShardCall = Call<v1::CompactShardRequest, v1::CompactShardResponse>;
 using VerifyShardCall = Call<v1::VerifyShardRequest, v1::VerifyShardResponse>;
 using ChangeClusterCall = Call<v1::ChangeClusterRequest, v1::ChangeClusterResponse>;
+using CreateApiKeyCall = Call<v1::CreateApiKeyRequest, v1::CreateApiKeyResponse>;
+using ListApiKeysCall = Call<v1::ListApiKeysRequest, v1::ListApiKeysResponse>;
+using RevokeApiKeyCall = Call<v1::RevokeApiKeyRequest, v1::RevokeApiKeyResponse>;
 
 // Each unary method converts the request, calls the gateway and converts the result. The gateway
 // may run the callback synchronously, before the method returns. A call stays valid until Finish.
@@ -88,6 +91,9 @@ class GrpcService final : public net::Service {
     Add("DropPayloadIndex", &GrpcService::DropPayloadIndex);
     Add("ClusterStatus", &GrpcService::ClusterStatus);
     Add("ChangeCluster", &GrpcService::ChangeCluster);
+    Add("CreateApiKey", &GrpcService::CreateApiKey);
+    Add("ListApiKeys", &GrpcService::ListApiKeys);
+    Add("RevokeApiKey", &GrpcService::RevokeApiKey);
     Add("CompactShard", &GrpcService::CompactShard);
     Add("VerifyShard", &GrpcService::VerifyShard);
   }
@@ -447,6 +453,35 @@ class GrpcService final : public net::Service {
                            MakeCallback<uint64_t>(call, [call](uint64_t version) {
                              call->response()->set_map_version(version);
                            }));
+  }
+
+  void CreateApiKey(CreateApiKeyCall* call) {
+    StatusOr<gateway::ApiKeyRequest> request = ToApiKeyRequest(call->request());
+    if (!request.ok()) return FinishWithError(call, request.status());
+    gateway::IssueApiKey(
+        &gateway_, *std::move(request), options_.clock->WallTimeMs(),
+        call->DeadlineBy(*options_.clock),
+        MakeCallback<gateway::IssuedApiKey>(call, [call](const gateway::IssuedApiKey& issued) {
+          FillApiKey(issued.key, call->response()->mutable_key());
+          call->response()->set_secret(issued.secret);
+        }));
+  }
+
+  void ListApiKeys(ListApiKeysCall* call) {
+    using Keys = std::vector<ApiKey>;
+    gateway_.ListApiKeys(call->DeadlineBy(*options_.clock),
+                         MakeCallback<Keys>(call, [call](const Keys& keys) {
+                           for (const ApiKey& key : keys) {
+                             FillApiKey(key, call->response()->add_keys());
+                           }
+                         }));
+  }
+
+  void RevokeApiKey(RevokeApiKeyCall* call) {
+    gateway_.ChangeCluster(
+        cluster::RevokeApiKey{call->request().name()}, call->DeadlineBy(*options_.clock),
+        MakeCallback<uint64_t>(
+            call, [call](uint64_t version) { call->response()->set_map_version(version); }));
   }
 
   void CompactShard(CompactShardCall* call) {

@@ -6,6 +6,7 @@ configure_file(openapi.cc.in openapi.cc @ONLY)
 vectron_library(vectron_api_rest
   SOURCES
     alias_routes.cc
+    api_key_routes.cc
     call.cc
     call_options.cc
     cluster_routes.cc

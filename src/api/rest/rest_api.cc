@@ -29,6 +29,7 @@ RestServer::RestServer(const RestOptions& options, gateway::Gateway* gateway,
           [this](const HttpExchangePtr& exchange) { router_.Route(exchange); }, clock) {
   AddServiceRoutes(context_, &router_);
   AddClusterRoutes(context_, &router_);
+  AddApiKeyRoutes(context_, &router_);
   AddAliasRoutes(context_, &router_);
   AddCollectionRoutes(context_, &router_);
   AddPointRoutes(context_, &router_);

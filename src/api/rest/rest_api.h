@@ -74,6 +74,7 @@ class RestServer {
 // Each function registers one group of routes.
 void AddServiceRoutes(const RestContext& context, Router* router);
 void AddClusterRoutes(const RestContext& context, Router* router);
+void AddApiKeyRoutes(const RestContext& context, Router* router);
 void AddAliasRoutes(const RestContext& context, Router* router);
 void AddCollectionRoutes(const RestContext& context, Router* router);
 void AddPointRoutes(const RestContext& context, Router* router);

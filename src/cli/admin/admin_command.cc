@@ -5,11 +5,13 @@
 #include <CLI/CLI.hpp>
 #include <charconv>
 #include <functional>
+#include <map>
 #include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
+#include "cli/admin/api_keys.h"
 #include "cli/admin/cluster_client.h"
 #include "cli/admin/cluster_operation.h"
 #include "cli/admin/cluster_report.h"
@@ -39,6 +41,7 @@ struct Arguments {
   bool no_wait = false;
   bool accept_data_loss = false;
   DecommissionOptions decommission;
+  ApiKeyOptions key;
 };
 
 Status RunStatus(const Arguments& arguments) {
@@ -271,6 +274,62 @@ void AddDecommission(Commands* commands) {
   command->add_flag("--drain-only", options.drain_only, "drain the nodes but do not remove them");
 }
 
+void AddCreateKey(Commands* commands) {
+  const auto [command, arguments] =
+      commands->Add("create", "Create a named API key and print its secret",
+                    [](const Arguments& given) { return CreateKey(given.options, given.key); });
+  ApiKeyOptions& key = arguments->key;
+  // An unset shell variable must not produce a key without a tenant.
+  const CLI::Validator is_not_empty(
+      [](const std::string& text) -> std::string {
+        return text.empty() ? "the value is empty" : "";
+      },
+      "");
+  command->add_option("--name", key.name, "unique name of the key")->required();
+  command->add_option("--global", key.global, "access to all collections and to the cluster")
+      ->check(CLI::IsMember({"read", "write", "manage"}));
+  command->add_option("--read", key.read, "collection that the key may read; may be repeated");
+  command->add_option("--write", key.write,
+                      "collection that the key may read and write; may be repeated");
+  command->add_option("--manage", key.manage,
+                      "collection that the key may also create, change and drop; may be repeated");
+  CLI::Option* field =
+      command
+          ->add_option("--tenant-field", key.tenant_field,
+                       "confine the key to points with a value in this payload field")
+          ->check(is_not_empty);
+  CLI::Option* text =
+      command->add_option("--tenant-value", key.tenant_value, "that value, if it is a string")
+          ->needs(field);
+  command->add_option("--tenant-integer", key.tenant_integer, "that value, if it is an integer")
+      ->needs(field)
+      ->excludes(text);
+  const std::map<std::string, uint32_t> units = {{"s", 1}, {"m", 60}, {"h", 3600}, {"d", 86'400}};
+  command
+      ->add_option("--expires-in", key.expires_in_seconds,
+                   "lifetime, such as 90m or 30d; by default, the key never expires")
+      ->transform(CLI::AsNumberWithUnit(units, CLI::AsNumberWithUnit::UNIT_REQUIRED))
+      ->check(CLI::Range(1u, UINT32_MAX));
+  command->add_option("--requests-per-minute-max", key.requests_per_minute_max,
+                      "rate limit on each node; by default, there is none");
+}
+
+void AddKeyCommands(CLI::App* admin, int* exit_code) {
+  CLI::App* keys = admin->add_subcommand("keys", "Create, list and revoke named API keys");
+  keys->require_subcommand(1);
+  keys->footer(
+      "Named keys take effect only on nodes that have --api-key or --read-only-api-key.\nA node "
+      "with neither allows every request.");
+  Commands commands(keys, exit_code);
+  AddCreateKey(&commands);
+  commands.Add("list", "List the named API keys, without their secrets",
+               [](const Arguments& given) { return ListKeys(given.options); });
+  const auto [revoke, arguments] =
+      commands.Add("revoke", "Delete a named API key",
+                   [](const Arguments& given) { return RevokeKey(given.options, given.key.name); });
+  revoke->add_option("--name", arguments->key.name, "name of the key")->required();
+}
+
 void AddOperationCommands(Commands* commands) {
   {
     const auto [command, arguments] =
@@ -366,6 +425,7 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
   compact->add_option("--collection", target->collection, "collection name")->required();
   AddOperationCommands(&commands);
   AddDecommission(&commands);
+  AddKeyCommands(admin, exit_code);
 }
 
 }  // namespace vectron::cli

@@ -147,6 +147,10 @@ struct ClusterChangeWriter {
   void operator()(const ForceChangeAliases& change) const {
     catalog_proto::ToProto(ChangeAliases{change.changes}, out->mutable_force_change_aliases());
   }
+  void operator()(const CreateApiKey& change) const {
+    catalog_proto::ToProto(change.key, out->mutable_create_api_key());
+  }
+  void operator()(const RevokeApiKey& change) const { out->set_revoke_api_key(change.name); }
 
   peer::ClusterChange* out;
 };
@@ -186,6 +190,12 @@ StatusOr<ClusterChange> ReadClusterChange(const peer::ClusterChange& in) {
       return ForceDropCollection{in.force_drop_collection().name()};
     case Message::kForceChangeAliases:
       return ForceChangeAliases{catalog_proto::FromProto(in.force_change_aliases()).changes};
+    case Message::kCreateApiKey: {
+      VECTRON_ASSIGN_OR_RETURN(ApiKey key, catalog_proto::FromProto(in.create_api_key()));
+      return CreateApiKey{std::move(key)};
+    }
+    case Message::kRevokeApiKey:
+      return RevokeApiKey{in.revoke_api_key()};
     case Message::CHANGE_NOT_SET:
       break;
   }
@@ -292,6 +302,7 @@ void ToProto(const ClusterMapPtr& map, peer::ClusterMap* out) {
   for (const Tombstone& tombstone : map->tombstones) {
     catalog_proto::ToProto(tombstone, out->add_tombstones());
   }
+  for (const auto& [hash, key] : map->api_keys) catalog_proto::ToProto(key, out->add_api_keys());
 }
 
 Status FromProto(const peer::ClusterMap& in, ClusterMapPtr* out) {
@@ -311,6 +322,9 @@ Status FromProto(const peer::ClusterMap& in, ClusterMapPtr* out) {
   VECTRON_ASSIGN_OR_RETURN(map->placement, catalog_proto::FromProto(in.placement()));
   for (const auto& tombstone : in.tombstones()) {
     map->tombstones.push_back(catalog_proto::FromProto(tombstone));
+  }
+  for (const auto& key : in.api_keys()) {
+    VECTRON_ASSIGN_OR_RETURN(map->api_keys[key.secret_hash()], catalog_proto::FromProto(key));
   }
   *out = std::move(map);
   return OkStatus();

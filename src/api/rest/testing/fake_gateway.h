@@ -52,6 +52,13 @@ class FakeGateway final : public gateway::Gateway {
   void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
+  // The fake stores no named API keys.
+  void ListApiKeys(Deadline, Callback<std::vector<ApiKey>> done) override {
+    done(std::vector<ApiKey>());
+  }
+  StatusOr<cluster::ClusterMapPtr> KeyMap() const override {
+    return std::make_shared<const cluster::ClusterMap>();
+  }
   // Not used by the REST API.
   void VerifyShard(std::string, ShardId, gateway::RequestOptions,
                    Callback<gateway::VerifyReport> done) override {

@@ -1,0 +1,141 @@
+#include <charconv>
+#include <cstdint>
+#include <limits>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <variant>
+#include <vector>
+
+#include "api/rest/call_options.h"
+#include "api/rest/dialect/fields.h"
+#include "api/rest/rest_api.h"
+#include "gateway/cluster_change.h"
+#include "model/api_key.h"
+#include "model/payload/json_writer.h"
+
+// Routes for named API keys. Null is not accepted for any right, because a client that failed to
+// fill in a tenant must not receive a key for all tenants.
+
+namespace vectron::api::rest {
+namespace {
+
+Status ReadAccessLevel(JsonReader* json, Access* access) {
+  std::string name;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+  const std::optional<Access> known = AccessFromName(name);
+  if (!known.has_value()) return json->Error("expected 'none', 'read', 'write' or 'manage'");
+  *access = *known;
+  return OkStatus();
+}
+
+Status ReadCollectionRights(JsonReader* json, Rights* rights) {
+  return json->ReadObject([&](std::string_view collection) -> Status {
+    if (rights->collections.size() == kApiKeyCollectionsMax) {
+      return json->Error("an API key names too many collections");
+    }
+    return ReadAccessLevel(json, &rights->collections[std::string(collection)]);
+  });
+}
+
+Status ReadTenantBinding(JsonReader* json, TenantBinding* tenant) {
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "field") return json->ReadString(&tenant->field);
+    if (key != "value") return json->UnknownField(key);
+    if (json->Peek() == JsonReader::Kind::kString) {
+      return json->ReadString(&tenant->value.emplace<std::string>());
+    }
+    std::string_view text;
+    VECTRON_RETURN_IF_ERROR(json->ReadRaw(&text));
+    const char* const end = text.data() + text.size();
+    const auto [rest, error] = std::from_chars(text.data(), end, tenant->value.emplace<int64_t>());
+    if (error == std::errc() && rest == end) return OkStatus();
+    return json->Error("expected a string or a 64-bit integer");
+  });
+}
+
+StatusOr<gateway::ApiKeyRequest> ParseApiKeyRequest(std::string name, std::string_view body) {
+  constexpr uint32_t kMax = std::numeric_limits<uint32_t>::max();
+  gateway::ApiKeyRequest request{std::move(name)};
+  Rights& rights = request.rights;
+  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+    if (key == "global") return ReadAccessLevel(json, &rights.global);
+    if (key == "collections") return ReadCollectionRights(json, &rights);
+    if (key == "tenant") return ReadTenantBinding(json, &rights.tenant.emplace());
+    if (key == "expires_in_seconds") return ReadUint32(json, 1, kMax, &request.expires_in_seconds);
+    if (key != "requests_per_minute_max") return json->UnknownField(key);
+    return ReadUint32(json, 1, kMax, &request.requests_per_minute_max);
+  }));
+  return request;
+}
+
+void WriteApiKey(const ApiKey& key, JsonWriter* json) {
+  json->Begin('{').Key("name").Value(key.name);
+  json->Key("global").Value(AccessName(key.rights.global)).Key("collections").Begin('{');
+  for (const auto& [collection, access] : key.rights.collections) {
+    json->Key(collection).Value(AccessName(access));
+  }
+  json->End('}');
+  if (const std::optional<TenantBinding>& tenant = key.rights.tenant) {
+    json->Key("tenant").Begin('{').Key("field").Value(tenant->field).Key("value");
+    std::visit([json](const auto& value) { json->Value(value); }, tenant->value);
+    json->End('}');
+  }
+  json->Key("created_at_ms").Value(key.created_at_ms);
+  if (key.expires_at_ms != 0) json->Key("expires_at_ms").Value(key.expires_at_ms);
+  if (key.requests_per_minute_max != 0) {
+    json->Key("requests_per_minute_max").Value(key.requests_per_minute_max);
+  }
+  json->End('}');
+}
+
+void PutApiKey(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  VECTRON_ASSIGN_OR_SEND(call, gateway::ApiKeyRequest request,
+                         ParseApiKeyRequest(call->param(0), call->request().body));
+  const auto respond = [call](const gateway::IssuedApiKey& issued) {
+    std::string out;
+    JsonWriter json(&out);
+    json.Begin('{').Key("key");
+    WriteApiKey(issued.key, &json);
+    json.Key("secret").Value(issued.secret).End('}');
+    call->AddHeader("Cache-Control", "no-store");
+    call->SendOk(std::move(out));
+  };
+  gateway::IssueApiKey(context.gateway, std::move(request), context.clock->WallTimeMs(),
+                       options.deadline, Then<gateway::IssuedApiKey>(call, respond));
+}
+
+void GetApiKeys(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  const auto respond = [call](const std::vector<ApiKey>& keys) {
+    std::string out;
+    JsonWriter json(&out);
+    json.Begin('{').Key("keys").Begin('[');
+    for (const ApiKey& key : keys) WriteApiKey(key, &json);
+    json.End(']').End('}');
+    call->SendOk(std::move(out));
+  };
+  context.gateway->ListApiKeys(options.deadline, Then<std::vector<ApiKey>>(call, respond));
+}
+
+void DeleteApiKey(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  context.gateway->ChangeCluster(cluster::RevokeApiKey{call->param(0)}, options.deadline,
+                                 Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
+}
+
+}  // namespace
+
+void AddApiKeyRoutes(const RestContext& context, Router* router) {
+  const auto add = RouteAdder(context, router);
+  add("GET", "/cluster/keys", RouteBody::kNone, GetApiKeys);
+  add("PUT", "/cluster/keys/{key_name}", RouteBody::kJson, PutApiKey);
+  add("DELETE", "/cluster/keys/{key_name}", RouteBody::kNone, DeleteApiKey);
+}
+
+}  // namespace vectron::api::rest

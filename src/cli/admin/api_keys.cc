@@ -1,0 +1,158 @@
+#include "cli/admin/api_keys.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <ctime>
+#include <map>
+#include <string_view>
+
+#include "base/clock.h"
+#include "cli/json_writer.h"
+#include "cli/table.h"
+#include "model/api_key.h"
+#include "net/grpc/status.h"
+
+namespace vectron::cli {
+namespace {
+
+template <typename Request, typename Response>
+StatusOr<Response> CallKeyMethod(const AdminOptions& options,
+                                 grpc::Status (v1::Vectron::Stub::*method)(grpc::ClientContext*,
+                                                                           const Request&,
+                                                                           Response*),
+                                 const Request& request) {
+  Client client(options.server);
+  VECTRON_RETURN_IF_ERROR(client.WaitConnected(options.timeout()));
+  grpc::ClientContext context;
+  SetTimeout(&context, options.timeout());
+  Response response;
+  VECTRON_RETURN_IF_ERROR(
+      net::FromGrpcStatus((client.stub().*method)(&context, request, &response)));
+  return response;
+}
+
+std::string_view LevelName(v1::AccessLevel level) { return AccessName(static_cast<Access>(level)); }
+
+std::map<std::string, v1::AccessLevel> SortedGrants(const v1::ApiKeyRights& rights) {
+  return {rights.collections().begin(), rights.collections().end()};
+}
+
+// Has the same members as the REST API's ApiKey.
+void WriteKeyFields(const v1::ApiKeyInfo& key, JsonWriter* json) {
+  const v1::ApiKeyRights& rights = key.rights();
+  json->Field("name", key.name());
+  json->Field("global", LevelName(rights.global()));
+  json->BeginObject("collections");
+  for (const auto& [name, level] : SortedGrants(rights)) json->Field(name, LevelName(level));
+  json->End();
+  if (!rights.tenant_field().empty()) {
+    json->BeginObject("tenant");
+    json->Field("field", rights.tenant_field());
+    rights.has_tenant_text() ? json->Field("value", rights.tenant_text())
+                             : json->Field("value", int64_t{rights.tenant_integer()});
+    json->End();
+  }
+  json->Field("created_at_ms", int64_t{key.created_at_ms()});
+  if (key.expires_at_ms() != 0) json->Field("expires_at_ms", int64_t{key.expires_at_ms()});
+  if (key.requests_per_minute_max() != 0) {
+    json->Field("requests_per_minute_max", uint32_t{key.requests_per_minute_max()});
+  }
+}
+
+std::string GrantsText(const v1::ApiKeyRights& rights) {
+  std::vector<std::string> grants;
+  if (rights.global() != v1::ACCESS_LEVEL_UNSPECIFIED) {
+    grants.push_back(fmt::format("*: {}", LevelName(rights.global())));
+  }
+  for (const auto& [name, level] : SortedGrants(rights)) {
+    grants.push_back(fmt::format("{}: {}", name, LevelName(level)));
+  }
+  return fmt::format("{}", fmt::join(grants, ", "));
+}
+
+std::string TenantText(const v1::ApiKeyRights& rights) {
+  if (rights.tenant_field().empty()) return "-";
+  return rights.has_tenant_text()
+             ? fmt::format("{} = \"{}\"", rights.tenant_field(), rights.tenant_text())
+             : fmt::format("{} = {}", rights.tenant_field(), rights.tenant_integer());
+}
+
+std::string ExpiryText(int64_t expires_at_ms) {
+  if (expires_at_ms == 0) return "never";
+  return fmt::format("{}{:%Y-%m-%dT%H:%M:%SZ}",
+                     expires_at_ms <= SystemClock().WallTimeMs() ? "expired " : "",
+                     fmt::gmtime(static_cast<std::time_t>(expires_at_ms / 1000)));
+}
+
+}  // namespace
+
+Status CreateKey(const AdminOptions& options, const ApiKeyOptions& key) {
+  v1::CreateApiKeyRequest request;
+  request.set_name(key.name);
+  request.set_expires_in_seconds(key.expires_in_seconds);
+  request.set_requests_per_minute_max(key.requests_per_minute_max);
+  v1::ApiKeyRights* rights = request.mutable_rights();
+  rights->set_global(
+      static_cast<v1::AccessLevel>(AccessFromName(key.global).value_or(Access::kNone)));
+  auto& grants = *rights->mutable_collections();
+  for (const std::string& name : key.read) grants[name] = v1::ACCESS_LEVEL_READ;
+  for (const std::string& name : key.write) grants[name] = v1::ACCESS_LEVEL_WRITE;
+  for (const std::string& name : key.manage) grants[name] = v1::ACCESS_LEVEL_MANAGE;
+  rights->set_tenant_field(key.tenant_field);
+  if (!key.tenant_value.empty()) rights->set_tenant_text(key.tenant_value);
+  if (key.tenant_integer.has_value()) rights->set_tenant_integer(*key.tenant_integer);
+  VECTRON_ASSIGN_OR_RETURN(const v1::CreateApiKeyResponse response,
+                           CallKeyMethod(options, &v1::Vectron::Stub::CreateApiKey, request));
+  if (!options.json) {
+    fmt::print(stderr, "Created API key '{}'. Its secret cannot be shown again.\n", key.name);
+    fmt::print("{}\n", response.secret());
+    return OkStatus();
+  }
+  JsonWriter json;
+  json.BeginObject("key");
+  WriteKeyFields(response.key(), &json);
+  json.End();
+  json.Field("secret", response.secret());
+  fmt::print("{}", json.Finish());
+  return OkStatus();
+}
+
+Status ListKeys(const AdminOptions& options) {
+  VECTRON_ASSIGN_OR_RETURN(
+      const v1::ListApiKeysResponse response,
+      CallKeyMethod(options, &v1::Vectron::Stub::ListApiKeys, v1::ListApiKeysRequest()));
+  if (options.json) {
+    JsonWriter json;
+    json.BeginArray("keys");
+    for (const v1::ApiKeyInfo& key : response.keys()) {
+      json.BeginElement();
+      WriteKeyFields(key, &json);
+      json.End();
+    }
+    json.End();
+    fmt::print("{}", json.Finish());
+    return OkStatus();
+  }
+  Table table({"NAME", "ACCESS", "TENANT", "REQUESTS/MIN", "EXPIRES"});
+  for (const v1::ApiKeyInfo& key : response.keys()) {
+    const uint32_t rate = key.requests_per_minute_max();
+    table.Add({key.name(), GrantsText(key.rights()), TenantText(key.rights()),
+               rate == 0 ? "-" : std::to_string(rate), ExpiryText(key.expires_at_ms())});
+  }
+  fmt::print("{}", table.Render());
+  return OkStatus();
+}
+
+Status RevokeKey(const AdminOptions& options, const std::string& name) {
+  v1::RevokeApiKeyRequest request;
+  request.set_name(name);
+  VECTRON_ASSIGN_OR_RETURN(const v1::RevokeApiKeyResponse response,
+                           CallKeyMethod(options, &v1::Vectron::Stub::RevokeApiKey, request));
+  JsonWriter json;
+  json.Field("map_version", uint64_t{response.map_version()});
+  fmt::print("{}", options.json ? json.Finish() : fmt::format("Revoked API key '{}'.\n", name));
+  return OkStatus();
+}
+
+}  // namespace vectron::cli

@@ -1,0 +1,34 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "cli/admin/cluster_client.h"
+
+// The subcommands of `vectron admin keys`. Each prints its result to stdout.
+
+namespace vectron::cli {
+
+struct ApiKeyOptions {
+  std::string name;
+  std::string global = "none";  // An AccessName.
+  // Collections, by the access that the key gets.
+  std::vector<std::string> read;
+  std::vector<std::string> write;
+  std::vector<std::string> manage;
+  std::string tenant_field;
+  std::string tenant_value;
+  std::optional<int64_t> tenant_integer;
+  uint32_t expires_in_seconds = 0;
+  uint32_t requests_per_minute_max = 0;
+};
+
+// Without --json, stdout receives only the secret, so that a script can capture it.
+Status CreateKey(const AdminOptions& options, const ApiKeyOptions& key);
+Status ListKeys(const AdminOptions& options);
+Status RevokeKey(const AdminOptions& options, const std::string& name);
+
+}  // namespace vectron::cli

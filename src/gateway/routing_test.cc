@@ -1,0 +1,50 @@
+#include "gateway/routing.h"
+
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <memory>
+
+#include "gateway/testing/fake_cluster.h"
+
+namespace vectron::gateway {
+namespace {
+
+class KeyMapTest : public ::testing::Test {
+ protected:
+  struct SteppedClock final : Clock {
+    TimePoint Now() const override { return now; }
+    int64_t WallTimeMs() const override { return 0; }
+
+    TimePoint now;
+  };
+
+  static constexpr std::chrono::seconds kStalenessMax{60};
+
+  // The table is not started, so only Refresh calls placement.
+  void Refresh() {
+    table_->Refresh(kNoDeadline, [](const StatusOr<cluster::ClusterMapPtr>&) {});
+  }
+
+  SteppedClock clock_;
+  FakeCluster cluster_{1};
+  const std::shared_ptr<RoutingTable> table_ = std::make_shared<RoutingTable>(RoutingTable::Options{
+      .placement = &cluster_, .clock = &clock_, .key_staleness_max = kStalenessMax});
+};
+
+TEST_F(KeyMapTest, IsTrustedOnlyForALimitedTimeAfterPlacementConfirmedIt) {
+  EXPECT_EQ(ReasonOf(table_->KeyMap().status()), Reason::kUnavailable);
+  Refresh();
+  clock_.now += kStalenessMax;
+  cluster_.FailMaps(MakeError(Reason::kUnavailable, "no quorum"));
+  Refresh();
+  EXPECT_TRUE(table_->KeyMap().ok());
+  clock_.now += std::chrono::seconds(1);
+  EXPECT_EQ(ReasonOf(table_->KeyMap().status()), Reason::kUnavailable);
+  cluster_.FailMaps(OkStatus());
+  Refresh();
+  EXPECT_TRUE(table_->KeyMap().ok());
+}
+
+}  // namespace
+}  // namespace vectron::gateway

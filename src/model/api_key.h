@@ -1,0 +1,73 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <variant>
+
+#include "base/error.h"
+
+namespace vectron {
+
+// What a credential may do. Each level includes the ones before it. The values are persisted.
+enum class Access : uint8_t {
+  kNone = 0,
+  kRead = 1,    // Search, get, scroll and count points, and describe collections.
+  kWrite = 2,   // Change points and id sets.
+  kManage = 3,  // Create, change and drop collections. If global, also administer the cluster.
+};
+
+// Returns "none", "read", "write" or "manage".
+std::string_view AccessName(Access access);
+std::optional<Access> AccessFromName(std::string_view name);
+
+// Confines a credential to the points whose top-level payload field `field` equals `value`.
+struct TenantBinding {
+  std::string field;
+  std::variant<std::string, int64_t> value;
+
+  bool operator==(const TenantBinding&) const = default;
+};
+
+struct Rights {
+  Access global = Access::kNone;  // Applies to every collection.
+  // Keyed by collection name, never by alias. The higher of this and `global` applies.
+  std::map<std::string, Access> collections = {};
+  std::optional<TenantBinding> tenant = std::nullopt;  // Incompatible with kManage.
+
+  bool operator==(const Rights&) const = default;
+};
+
+// A named API key, as stored in the catalog. The secret itself is never stored.
+struct ApiKey {
+  std::string name;
+  std::string secret_hash;    // HashApiKeySecret of the secret.
+  int64_t created_at_ms = 0;  // Wall-clock time.
+  int64_t expires_at_ms = 0;  // Wall-clock time, or 0 if the key does not expire.
+  Rights rights = {};
+  uint32_t requests_per_minute_max = 0;  // Enforced by each gateway separately. 0 means no limit.
+
+  bool operator==(const ApiKey&) const = default;
+};
+
+inline constexpr size_t kApiKeysMax = 4096;  // Per cluster.
+inline constexpr size_t kApiKeyNameBytesMax = 64;
+inline constexpr size_t kApiKeyCollectionsMax = 64;
+inline constexpr size_t kApiKeyHashBytes = 32;
+inline constexpr size_t kTenantBytesMax = 256;  // For the field and for a string value.
+
+// Returns "vk_" and 256 bits from OpenSSL's secure generator, in hexadecimal.
+std::string GenerateApiKeySecret();
+
+// Returns the binary SHA-256 digest of `secret`. A generated secret cannot be guessed, so it needs
+// neither a salt nor a slow hash.
+std::string HashApiKeySecret(std::string_view secret);
+
+// Returns INVALID_ARGUMENT unless the name consists of letters, digits, '_', '-' and '.', the key
+// grants something, and all fields are within their limits. Deterministic: it ignores the clock.
+Status ValidateApiKey(const ApiKey& key);
+
+}  // namespace vectron

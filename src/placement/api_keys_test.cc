@@ -1,0 +1,78 @@
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "placement/catalog_codec.h"
+#include "placement/testing/catalog_fixture.h"
+#include "placement/testing/pure_cluster.h"
+
+namespace vectron::placement {
+namespace {
+
+ApiKey ReadKey(const std::string& name) {
+  return {.name = name, .secret_hash = HashApiKeySecret(name), .rights = {.global = Access::kRead}};
+}
+
+TEST(ApiKeysTest, MapHasKeyFromCreationUntilRevocation) {
+  Catalog catalog = testing::ClusterOf(1);
+  const ApiKey key = ReadKey("app");
+  const uint64_t created = testing::Must({1, CreateApiKey{key}}, &catalog).map_version;
+  EXPECT_EQ(MakeClusterMap(catalog)->api_keys.at(key.secret_hash), key);
+  EXPECT_EQ(testing::Must({1, CreateApiKey{key}}, &catalog).map_version, created);
+  EXPECT_GT(testing::Must({1, RevokeApiKey{"app"}}, &catalog).map_version, created);
+  EXPECT_TRUE(MakeClusterMap(catalog)->api_keys.empty());
+}
+
+TEST(ApiKeysTest, RejectsConflictsInvalidKeysAndUnknownNames) {
+  Catalog catalog = testing::ClusterOf(1);
+  testing::Must({1, CreateApiKey{ReadKey("app")}}, &catalog);
+  const Catalog before = catalog;
+  ApiKey same_name = ReadKey("other");
+  same_name.name = "app";
+  ApiKey same_secret = ReadKey("app");
+  same_secret.name = "other";
+  for (const Command& command :
+       {Command{1, CreateApiKey{same_name}}, Command{1, CreateApiKey{same_secret}},
+        Command{1, CreateApiKey{ReadKey("a b")}}, Command{1, RevokeApiKey{"ap"}}}) {
+    EXPECT_EQ(ReasonOf(ApplyCommand(command, &catalog).status()), Reason::kInvalidArgument);
+  }
+  EXPECT_EQ(catalog, before);
+}
+
+TEST(ApiKeysTest, LimitsTheNumberOfKeys) {
+  Catalog catalog = testing::ClusterOf(1);
+  for (size_t i = 0; i < kApiKeysMax; ++i) {
+    catalog.api_keys[std::to_string(i)] = ReadKey(std::to_string(i));
+  }
+  EXPECT_EQ(ReasonOf(ApplyCommand({1, CreateApiKey{ReadKey("app")}}, &catalog).status()),
+            Reason::kLimitExceeded);
+}
+
+TEST(ApiKeysTest, LogAndCheckpointKeepEveryField) {
+  const Rights rights{Access::kRead, {{"a", Access::kWrite}}, TenantBinding{"team", int64_t{0}}};
+  ApiKey key{"app", HashApiKeySecret("app"), 5, 6, rights, 7};
+  for (const TenantBinding& tenant : {*rights.tenant, TenantBinding{"team", std::string("x")}}) {
+    key.rights.tenant = tenant;
+    const Command create{1, CreateApiKey{key}};
+    EXPECT_EQ(DecodeCommand(EncodeCommand(create)).value(), create);
+    CheckpointState state;
+    state.catalog = testing::ClusterOf(1);
+    testing::Must(create, &state.catalog);
+    EXPECT_EQ(DecodeCheckpoint(EncodeCheckpoint(state)).value().catalog, state.catalog);
+  }
+  const Command revoke{1, RevokeApiKey{"app"}};
+  EXPECT_EQ(DecodeCommand(EncodeCommand(revoke)).value(), revoke);
+}
+
+TEST(ApiKeysTest, RequiresTheClusterVersion) {
+  testing::PureCluster cluster(testing::PureCluster::Options{});
+  EXPECT_EQ(ReasonOf(cluster.RunAdminCommand(CreateApiKey{ReadKey("app")})), Reason::kUnsupported);
+  RegisterNode upgraded = testing::Registration(1);
+  upgraded.info.versions = kSupportedVersions;
+  cluster.Apply(upgraded);
+  EXPECT_TRUE(cluster.RunAdminCommand(CreateApiKey{ReadKey("app")}).ok());
+  EXPECT_TRUE(cluster.catalog().api_keys.contains("app"));
+}
+
+}  // namespace
+}  // namespace vectron::placement
