@@ -48,6 +48,9 @@ enum class Reason {
   kStarting,            // The node is still replaying its logs.
   kShuttingDown,
   kTooManyConnections,
+  kUnauthenticated,   // The credential is missing, invalid or expired.
+  kPermissionDenied,  // The credential does not allow the operation.
+  kRateLimited,       // Rejected without effect. See the detail "retry_after_ms".
   // Protocol errors, reported before the request is parsed.
   kUnknownRoute,      // Unknown HTTP path or gRPC method.
   kMethodNotAllowed,  // The path does not support this HTTP method.

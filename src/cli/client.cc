@@ -2,14 +2,37 @@
 
 #include <fmt/format.h>
 
+#include <CLI/CLI.hpp>
+
 #include "base/clock.h"
 #include "net/grpc/channel.h"
+#include "server/access_settings.h"
 
 namespace vectron::cli {
+namespace {
+
+std::string& ProcessApiKey() {
+  static std::string key;
+  return key;
+}
+
+}  // namespace
+
+void AddApiKeyFlag(CLI::App* command) {
+  command
+      ->add_option_function<std::string>(
+          "--api-key", [](const std::string& key) { ProcessApiKey() = key; },
+          "API key or JWT; other users can see command lines, so prefer the environment")
+      ->type_name("KEY")
+      ->envname("VECTRON_API_KEY")
+      ->check([](const std::string& key) {
+        return std::string(server::ValidateApiKeyText(key).message());
+      });
+}
 
 Client::Client(const std::string& server)
     : server_(server),
-      channel_(net::MakeChannel(server, {.own_connection = true})),
+      channel_(net::MakeChannel(server, {.own_connection = true, .api_key = ProcessApiKey()})),
       stub_(v1::Vectron::NewStub(channel_)) {}
 
 Status Client::WaitConnected(std::chrono::milliseconds timeout) {

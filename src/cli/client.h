@@ -9,7 +9,14 @@
 #include "base/error.h"
 #include "vectron/v1/vectron.grpc.pb.h"
 
+namespace CLI {
+class App;
+}
+
 namespace vectron::cli {
+
+// Adds --api-key to `command`. A process runs one command, so the key applies to all its Clients.
+void AddApiKeyFlag(CLI::App* command);
 
 // A dedicated connection to a server's public gRPC interface; clients of the same address share
 // nothing. Connects on the first call. Not thread-safe.

@@ -41,6 +41,7 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
   probe.deadline = FallbackDeadline(*core, options.deadline);
   probe.allow_partial = true;
   probe.catalog = snapshot;
+  probe.guard = nullptr;  // The probe returns no data.
   RunOperation(
       core,
       StatsOperation(name, FilterRef(), std::move(probe),

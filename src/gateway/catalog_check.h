@@ -50,7 +50,9 @@ class SnapshotRead : public std::enable_shared_from_this<SnapshotRead<T>> {
   void Finish(StatusOr<T> result) {
     const std::optional<std::string> name = options_.catalog->FindUnconfirmed();
     const bool is_outage = IsShardFailure(result.status()) && !options_.catalog->is_invalid();
-    if (!name.has_value() || is_outage || absl::IsCancelled(result.status())) {
+    const bool is_final =
+        absl::IsCancelled(result.status()) || ReasonOf(result.status()) == Reason::kRateLimited;
+    if (!name.has_value() || is_outage || is_final) {
       return done_(std::move(result));
     }
     ConfirmName(core_, *name, options_,

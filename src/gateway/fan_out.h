@@ -101,7 +101,15 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   void Run() {
     CatalogSnapshot::Resolution resolved = catalog().Resolve(op_.collection, core_.routing());
     Status rejection;
-    if (resolved.is_usable) {
+    if (op_.options.guard != nullptr) {
+      rejection = op_.options.guard->Admit(op_.collection, resolved.collection.info);
+    }
+    if (!rejection.ok()) {
+      // Asking placement would let throttled clients put load on it.
+      const bool is_final = ReasonOf(rejection) == Reason::kRateLimited ||
+                            !ValidateCollectionName(op_.collection).ok();
+      if (is_final) return op_.Fail(core_, std::move(rejection));
+    } else if (resolved.is_usable) {
       rejection = Validate(*resolved.collection.info);
       stamp_ = resolved.stamp;
       if (rejection.ok()) return Begin(std::move(resolved.collection));

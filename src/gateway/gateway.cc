@@ -18,6 +18,7 @@
 #include "gateway/read_requests.h"
 #include "gateway/strict_mode.h"
 #include "gateway/write_request.h"
+#include "model/cluster_version.h"
 
 namespace vectron::gateway {
 namespace {
@@ -126,8 +127,23 @@ class GatewayImpl final : public Gateway {
   StatusOr<CollectionView> Resolve(const std::string& name, const RequestOptions& options) {
     VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
     CollectionView view = options.catalog->Resolve(name, core_.routing()).collection;
+    if (options.guard != nullptr) VECTRON_RETURN_IF_ERROR(options.guard->Admit(name, view.info));
     if (!view) return CollectionNotFound(name);
     return view;
+  }
+
+  // An older gateway would reject every request to a collection with a limit that it does not know.
+  Status CheckStrictMode(const std::string& json) {
+    VECTRON_ASSIGN_OR_RETURN(const StrictMode mode, ParseStrictMode(json));
+    if (!mode.read_rate_limit.has_value() && !mode.write_rate_limit.has_value()) return OkStatus();
+    const cluster::ClusterMapPtr map = core_.routing().Map();
+    if (map == nullptr)
+      return MakeError(Reason::kUnavailable, "the cluster version is not known yet");
+    return RequireFeature(feature::kRateLimits, map->cluster_version);
+  }
+
+  Gateway* StagesOf(const RequestOptions& options) {
+    return options.stages != nullptr ? options.stages : this;
   }
 
   // Calls run(request, options, done) for a multi-stage read, and again if the metadata was
@@ -160,7 +176,7 @@ void GatewayImpl::CreateCollection(cluster::CollectionSettings settings, Deadlin
                                    Callback<cluster::CollectionInfo> done) {
   auto reply = Metered(Operation::kCreateCollection, std::move(done));
   Status status = ValidateCollectionConfig(settings.config);
-  if (status.ok()) status = ParseStrictMode(settings.attributes.strict_mode).status();
+  if (status.ok()) status = CheckStrictMode(settings.attributes.strict_mode);
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
   core_.placement().CreateCollection(
@@ -190,6 +206,10 @@ void GatewayImpl::ChangeCluster(cluster::ClusterChange change, Deadline deadline
   auto reply = Metered(index != nullptr ? Operation::kSetPayloadIndex : Operation::kChangeCluster,
                        std::move(done));
   Status status = NormalizeClusterChange(&change);
+  if (const auto* settings = std::get_if<cluster::ChangeSettings>(&change);
+      settings && status.ok()) {
+    status = CheckStrictMode(settings->to.attributes.strict_mode);
+  }
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
   if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(reply));
@@ -358,7 +378,8 @@ void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, 
                         RequestOptions options, Callback<SearchReport> done) {
   options.deadline = ReadDeadline(options.deadline);
   if (std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
-    return RunQueries(this, core_.limits(), std::move(collection), std::move(queries),
+    Gateway* const stages = StagesOf(options);
+    return RunQueries(stages, core_.limits(), std::move(collection), std::move(queries),
                       std::move(select), std::move(options),
                       Metered(Operation::kQuery, std::move(done)));
   }
@@ -368,8 +389,8 @@ void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, 
                                               Callback<SearchReport> finish) {
     core_.Compute(TenantOf(collection), stage.budget,
                   [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
-                    RunQueries(this, core_.limits(), collection, std::move(trees), select, stage,
-                               std::move(finish));
+                    RunQueries(StagesOf(stage), core_.limits(), collection, std::move(trees),
+                               select, stage, std::move(finish));
                   });
   };
   if (options.origin == RequestOptions::Origin::kQuery) {
@@ -387,7 +408,8 @@ void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select s
   const auto run = [this, collection, select](const GroupQuery& groups, const RequestOptions& stage,
                                               Callback<GroupsReport> finish) {
     auto search = [=, this, finish = std::move(finish)](bool /*is_confirmed*/) mutable {
-      RunGroups(this, core_.limits(), collection, groups, select, stage, std::move(finish));
+      RunGroups(StagesOf(stage), core_.limits(), collection, groups, select, stage,
+                std::move(finish));
     };
     if (groups.lookup_collection.empty()) return search(true);
     // Confirm the lookup collection now, because the lookup itself happens too late for a restart.
@@ -407,8 +429,8 @@ void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, Request
       [](const StrictModeCheck& strict, const MatrixQuery& matrix) {
         return strict.Read(uint64_t{matrix.sample_count} * matrix.limit, matrix.filter);
       },
-      [this, collection](const MatrixQuery& matrix, RequestOptions stage, auto finish) {
-        RunMatrix(this, core_.limits(), collection, matrix, std::move(stage), std::move(finish));
+      [this, collection](const MatrixQuery& matrix, const RequestOptions& stage, auto finish) {
+        RunMatrix(StagesOf(stage), core_.limits(), collection, matrix, stage, std::move(finish));
       },
       std::move(done));
 }

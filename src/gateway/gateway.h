@@ -26,6 +26,19 @@
 namespace vectron::gateway {
 
 class CatalogSnapshot;
+class Gateway;
+
+// Decides whether a request may use a collection. The gateway asks whenever the request or one of
+// its stages resolves a name, with the metadata that it then routes by, so an alias that changes
+// meanwhile cannot lead to another collection. Thread-safe.
+class CollectionGuard {
+ public:
+  virtual ~CollectionGuard() = default;
+
+  // `name` is a collection's name or an alias, and `info` is null if it refers to nothing. Unless
+  // the error is RATE_LIMITED, the gateway asks again if its metadata turns out to be outdated.
+  virtual Status Admit(const std::string& name, const cluster::CollectionInfo* info) = 0;
+};
 
 struct RequestOptions {
   // kNoDeadline selects the gateway's default timeout.
@@ -54,6 +67,10 @@ struct RequestOptions {
   std::shared_ptr<Budget> budget = nullptr;
   // The metadata shared by all stages of one client request. If null, the request creates its own.
   std::shared_ptr<CatalogSnapshot> catalog = nullptr;
+  std::shared_ptr<CollectionGuard> guard = nullptr;  // Null admits every collection.
+  // If not null, a query sends its stages to this wrapper of the gateway, which may restrict them.
+  // Must remain valid until the callback runs.
+  Gateway* stages = nullptr;
 };
 
 // The result of a write. If every shard applied it, `status` is OK and the lists are empty.

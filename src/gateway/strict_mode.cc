@@ -31,14 +31,14 @@ constexpr std::pair<std::string_view, std::optional<uint64_t> StrictMode::*> kNu
     {"filter_max_conditions", &StrictMode::filter_max_conditions},
     {"condition_max_size", &StrictMode::condition_max_size},
     {"max_payload_index_count", &StrictMode::max_payload_index_count},
+    {"read_rate_limit", &StrictMode::read_rate_limit},
+    {"write_rate_limit", &StrictMode::write_rate_limit},
 };
 constexpr std::string_view kOversampling = "search_max_oversampling";
 constexpr std::string_view kUnsupportedLimits[] = {"max_collection_vector_size_bytes",
                                                    "max_collection_payload_size_bytes",
                                                    "max_points_count",
                                                    "max_resident_memory_percent",
-                                                   "read_rate_limit",
-                                                   "write_rate_limit",
                                                    "multivector_config",
                                                    "sparse_config"};
 
@@ -68,6 +68,9 @@ Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
   Status status;
   if (ReadInto<bool>(kSwitches, name, value, mode, &status) ||
       ReadInto<uint64_t>(kNumbers, name, value, mode, &status)) {
+    if (mode->read_rate_limit == uint64_t{0} || mode->write_rate_limit == uint64_t{0}) {
+      return InvalidArgument(fmt::format("strict_mode_config.{}: must be at least 1", name));
+    }
     return is_null ? OkStatus() : status;
   }
   if (name == kOversampling) {

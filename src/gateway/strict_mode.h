@@ -27,6 +27,9 @@ struct StrictMode {
   std::optional<uint64_t> filter_max_conditions;
   std::optional<uint64_t> condition_max_size;  // The number of values in one condition.
   std::optional<uint64_t> max_payload_index_count;
+  // Requests per minute on each gateway, at least 1. auth::Session enforces them.
+  std::optional<uint64_t> read_rate_limit;
+  std::optional<uint64_t> write_rate_limit;
   std::optional<bool> search_allow_exact;
   // Whether reads and writes may filter on fields without an index.
   std::optional<bool> unindexed_filtering_retrieve;

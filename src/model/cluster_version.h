@@ -36,6 +36,7 @@ namespace feature {
 // Version 2
 inline constexpr Feature kForcedAliasChanges{2, "changing aliases with force=true"};
 inline constexpr Feature kApiKeys{2, "managing API keys"};
+inline constexpr Feature kRateLimits{2, "rate limits in strict mode"};
 inline constexpr Feature kBackups{2, "online backup"};
 
 }  // namespace feature

@@ -14,6 +14,7 @@ set_source_files_properties(version.cc PROPERTIES COMPILE_DEFINITIONS
 vectron_library(vectron_server
   COLD
   SOURCES
+    access_settings.cc
     config.cc
     data_dir.cc
     file_budget.cc

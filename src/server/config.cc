@@ -11,6 +11,7 @@
 #include <limits>
 
 #include "placement/labels.h"
+#include "server/access_settings.h"
 #include "server/web_origin.h"
 
 namespace vectron::server {
@@ -516,6 +517,7 @@ bool IsLoopback(const std::string& host) {
 std::span<const Setting> ServeSettings() {
   static const std::vector<Setting> settings = [] {
     std::vector<Setting> all = ProcessSettings();
+    for (Setting& setting : AccessSettings()) all.push_back(std::move(setting));
     for (Setting& setting : LimitSettings()) all.push_back(std::move(setting));
     return all;
   }();

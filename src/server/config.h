@@ -48,6 +48,10 @@ struct ServeConfig {
   std::string copy_name;
   cluster::Roles roles;
   bool insecure = false;  // allow listening on non-loopback addresses
+  // The secrets themselves, even if they were given as files. Empty if not configured.
+  std::string api_key;
+  std::string read_only_api_key;
+  std::string audit_log;  // empty: the server's log
   // Normalized origins that may call the REST API from a browser, or a single "*" for all.
   std::vector<std::string> cors_origins;
   std::vector<std::pair<std::string, std::string>> labels;
@@ -70,6 +74,7 @@ struct ServeConfig {
     return {kClusterVersionMin, static_cast<ClusterVersion>(cluster_version_max)};
   }
 
+  bool has_api_key() const { return !api_key.empty() || !read_only_api_key.empty(); }
   // The address at which other nodes reach this node's internal interface.
   const ListenAddress& advertised() const {
     return advertise.port != 0 ? advertise : internal_listen;

@@ -465,7 +465,17 @@ Status Node::ListenAll() {
   const Budget::Options decode_budget{.memory_bytes_max = config_.limits.request_memory_bytes_max,
                                       .pool = request_memory_,
                                       .clock = &SystemClock()};
-  grpc_service_ = api::MakeGrpcService({.gateway = frontend_.get(),
+  if (config_.has_api_key() || !config_.audit_log.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(audit_log_, auth::AuditLog::Open(config_.audit_log, &SystemClock()));
+  }
+  access_ = std::make_unique<auth::AccessControl>(
+      auth::AccessControlOptions{.gateway = frontend_.get(),
+                                 .clock = &SystemClock(),
+                                 .metrics = metrics_.get(),
+                                 .audit = audit_log_.get(),
+                                 .api_key = config_.api_key,
+                                 .read_only_api_key = config_.read_only_api_key});
+  grpc_service_ = api::MakeGrpcService({.access = access_.get(),
                                         .clock = &SystemClock(),
                                         .limits = config_.limits,
                                         .decode_budget = decode_budget});
@@ -495,7 +505,7 @@ Status Node::ListenAll() {
   rest_options.decode_budget = decode_budget;
   rest_options.limits = config_.limits;
   rest_options.limits.connections_max = files_.connections_max;
-  rest_server_ = std::make_unique<api::rest::RestServer>(rest_options, frontend_.get(),
+  rest_server_ = std::make_unique<api::rest::RestServer>(rest_options, access_.get(),
                                                          metrics_.get(), &SystemClock());
   return rest_server_->Start();
 }

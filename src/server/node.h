@@ -4,6 +4,7 @@
 #include <memory>
 #include <string>
 
+#include "auth/access_control.h"
 #include "base/budget.h"
 #include "base/clock.h"
 #include "base/error.h"
@@ -142,6 +143,9 @@ class Node {
   // that wait for its responses.
   const std::unique_ptr<MetricsRegistry> metrics_;
   const std::unique_ptr<Housekeeper> housekeeper_;
+  // Sessions use these two in their callbacks, which any component below may still run.
+  std::unique_ptr<auth::AuditLog> audit_log_;
+  std::unique_ptr<auth::AccessControl> access_;
   std::unique_ptr<PeerNetwork> network_;
   std::unique_ptr<ClusterJoiner> joiner_;
   std::unique_ptr<GenerationFile> generation_;

@@ -11,7 +11,9 @@
 #include "api/grpc/grpc_store_stream.h"
 #include "api/grpc/grpc_write.h"
 #include "api/grpc/payload_projection.h"
+#include "api/grpc/request_head.h"
 #include "api/grpc/request_parser.h"
+#include "auth/session.h"
 #include "gateway/catalog_snapshot.h"
 #include "gateway/cluster_change.h"
 #include "gateway/decode_budget.h"
@@ -60,7 +62,7 @@ using RevokeApiKeyCall = Call<v1::RevokeApiKeyRequest, v1::RevokeApiKeyResponse>
 class GrpcService final : public net::Service {
  public:
   explicit GrpcService(const GrpcServiceOptions& options)
-      : net::Service("vectron.v1.Vectron"), options_(options), gateway_(*options.gateway) {
+      : net::Service("vectron.v1.Vectron"), options_(options) {
     Add("StoreVector", &GrpcService::Write<v1::StoreVectorRequest>);
     AddMethod("StoreVectors", [this] { return MakeStoreStream(options_); });
     Add("DeleteVectors", &GrpcService::Write<v1::DeleteVectorsRequest>);
@@ -108,12 +110,30 @@ class GrpcService final : public net::Service {
       const gateway::DecodeScope scope(call->request_memory().get());
       return ParseRequest(bytes, request);
     };
-    const auto serve = [this, method](Call<Request, Response>* call) {
+    const auto run = [this, method](Call<Request, Response>* call) {
       const std::shared_ptr<MemoryCharge> memory = call->request_memory();
       const gateway::DecodeScope scope(memory.get());
       (this->*method)(call);
     };
-    AddUnary<Request, Response>(name, serve, parse);
+    const auto serve = [this, run](Call<Request, Response>* call) {
+      if (SessionOf(call)->is_confirmed()) return run(call);
+      call->ForbidRunningInline();
+      SessionOf(call)->Confirm(call->DeadlineBy(*options_.clock),
+                               [call, run](const Status& status) {
+                                 status.ok() ? run(call) : FinishWithError(call, status);
+                               });
+    };
+    const auto admit = [this](Call<Request, Response>* call, const net::CallHead& head) -> Status {
+      VECTRON_ASSIGN_OR_RETURN(call->context(), options_.access->Authenticate(RequestHeadOf(head)));
+      return OkStatus();
+    };
+    AddUnary<Request, Response>(name, serve, parse, admit);
+  }
+
+  // The gateway, with the rights of the call's sender.
+  template <typename CallType>
+  static auth::Session* SessionOf(CallType* call) {
+    return static_cast<auth::Session*>(call->context().get());
   }
 
   template <typename Request>
@@ -122,7 +142,7 @@ class GrpcService final : public net::Service {
     if (!write.ok()) return FinishWithError(call, write.status());
     gateway::RequestOptions options{.deadline = call->DeadlineBy(*options_.clock)};
     options.write_session = ToWriteSession(call->request().session());
-    gateway::RunWrite(&gateway_, call->request().collection(), *std::move(write),
+    gateway::RunWrite(SessionOf(call), call->request().collection(), *std::move(write),
                       std::move(options), MakeWriteCallback(call));
   }
 
@@ -130,7 +150,7 @@ class GrpcService final : public net::Service {
     StatusOr<std::vector<gateway::WriteRequest>> writes =
         ToWrites(call->request(), options_.limits);
     if (!writes.ok()) return FinishWithError(call, writes.status());
-    gateway::RunWrites(&gateway_, call->request().collection(), *std::move(writes),
+    gateway::RunWrites(SessionOf(call), call->request().collection(), *std::move(writes),
                        {.deadline = call->DeadlineBy(*options_.clock)},
                        MakeCallback<gateway::BatchReport>(
                            call, [out = call->response()](const gateway::BatchReport& report) {
@@ -146,16 +166,17 @@ class GrpcService final : public net::Service {
     gateway::RequestOptions options = ReadOptionsOf(*call);
     Status status = ParseReadOptions(call->request().read(), &options);
     if (!status.ok()) return FinishWithError(call, status);
-    gateway_.Aggregate(call->request().collection(), {IdSetAggregation{}}, std::move(options),
-                       MakeCallback<gateway::AggregationReport>(
-                           call, [call](const gateway::AggregationReport& report) {
-                             for (const auto& [name, count] : report.result.counts) {
-                               auto* set = call->response()->add_id_sets();
-                               set->set_name(std::get<std::string>(name));
-                               set->set_count(count);
-                             }
-                             FillToken(report.token, call->response()->mutable_token());
-                           }));
+    SessionOf(call)->Aggregate(call->request().collection(), {IdSetAggregation{}},
+                               std::move(options),
+                               MakeCallback<gateway::AggregationReport>(
+                                   call, [call](const gateway::AggregationReport& report) {
+                                     for (const auto& [name, count] : report.result.counts) {
+                                       auto* set = call->response()->add_id_sets();
+                                       set->set_name(std::get<std::string>(name));
+                                       set->set_count(count);
+                                     }
+                                     FillToken(report.token, call->response()->mutable_token());
+                                   }));
   }
 
   void ScrollIdSet(ScrollIdSetCall* call) {
@@ -171,7 +192,7 @@ class GrpcService final : public net::Service {
       if (!from.ok()) return FinishWithError(call, Annotate(from.status(), "from"));
       query.from = *std::move(from);
     }
-    gateway_.Scroll(
+    SessionOf(call)->Scroll(
         request.collection(), std::move(query), {}, std::move(options),
         MakeCallback<gateway::RecordsReport>(call, [call](const gateway::RecordsReport& report) {
           v1::ScrollIdSetResponse* response = call->response();
@@ -199,8 +220,8 @@ class GrpcService final : public net::Service {
     }
     const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
     if (!projection.ok()) return FinishWithError(call, projection.status());
-    gateway_.Search(call->request().collection(), *std::move(queries), projection->select(),
-                    std::move(options), MakeSearchCallback(call, *projection));
+    SessionOf(call)->Search(call->request().collection(), *std::move(queries), projection->select(),
+                            std::move(options), MakeSearchCallback(call, *projection));
   }
 
   void QueryPoints(QueryCall* call) {
@@ -222,8 +243,8 @@ class GrpcService final : public net::Service {
              gateway::RequestOptions options) {
     const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
     if (!projection.ok()) return FinishWithError(call, projection.status());
-    gateway_.Query(call->request().collection(), std::move(queries), projection->select(),
-                   std::move(options), MakeSearchCallback(call, *projection));
+    SessionOf(call)->Query(call->request().collection(), std::move(queries), projection->select(),
+                           std::move(options), MakeSearchCallback(call, *projection));
   }
 
   void QueryGroups(GroupsCall* call) {
@@ -239,7 +260,7 @@ class GrpcService final : public net::Service {
     const StatusOr<PayloadProjection> lookup =
         PayloadProjection::Of(call->request().lookup().select());
     if (!lookup.ok()) return FinishWithError(call, Annotate(lookup.status(), "lookup"));
-    gateway_.QueryGroups(
+    SessionOf(call)->QueryGroups(
         call->request().collection(), *std::move(query), projection->select(), options,
         WithProjection<gateway::GroupsReport>(
             call, *projection, [this, call, options, lookup](gateway::GroupsReport report) {
@@ -257,9 +278,9 @@ class GrpcService final : public net::Service {
       call->Finish(grpc::Status::OK);
     };
     if (ids.empty()) return respond({});
-    gateway_.Get(call->request().lookup().collection(), std::move(ids), projection.select(),
-                 options,
-                 WithProjection<gateway::RecordsReport>(call, projection, std::move(respond)));
+    SessionOf(call)->Get(
+        call->request().lookup().collection(), std::move(ids), projection.select(), options,
+        WithProjection<gateway::RecordsReport>(call, projection, std::move(respond)));
   }
 
   void DistanceMatrix(MatrixCall* call) {
@@ -268,10 +289,11 @@ class GrpcService final : public net::Service {
     if (!status.ok()) return FinishWithError(call, status);
     const StatusOr<gateway::MatrixQuery> query = ToMatrixQuery(call->request());
     if (!query.ok()) return FinishWithError(call, query.status());
-    gateway_.QueryMatrix(call->request().collection(), *query, std::move(options),
-                         MakeCallback<gateway::Matrix>(call, [call](gateway::Matrix& matrix) {
-                           FillMatrix(std::move(matrix), call->response());
-                         }));
+    SessionOf(call)->QueryMatrix(
+        call->request().collection(), *query, std::move(options),
+        MakeCallback<gateway::Matrix>(call, [call](gateway::Matrix& matrix) {
+          FillMatrix(std::move(matrix), call->response());
+        }));
   }
 
   void Facet(FacetCall* call) {
@@ -281,11 +303,11 @@ class GrpcService final : public net::Service {
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<AggregationQuery> query = ToFacetQuery(request);
     if (!query.ok()) return FinishWithError(call, query.status());
-    gateway_.Aggregate(request.collection(), *std::move(query), std::move(options),
-                       MakeCallback<gateway::AggregationReport>(
-                           call, [call](const gateway::AggregationReport& report) {
-                             FillFacets(report, call->response());
-                           }));
+    SessionOf(call)->Aggregate(request.collection(), *std::move(query), std::move(options),
+                               MakeCallback<gateway::AggregationReport>(
+                                   call, [call](const gateway::AggregationReport& report) {
+                                     FillFacets(report, call->response());
+                                   }));
   }
 
   void GetVectors(GetCall* call) {
@@ -296,14 +318,14 @@ class GrpcService final : public net::Service {
     if (!ids.ok()) return FinishWithError(call, ids.status());
     const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
     if (!projection.ok()) return FinishWithError(call, projection.status());
-    gateway_.Get(call->request().collection(), *std::move(ids), projection->select(),
-                 std::move(options),
-                 WithProjection<gateway::RecordsReport>(
-                     call, *projection, [call](gateway::RecordsReport report) {
-                       FillRecords(std::move(report.records), call->response()->mutable_points());
-                       FillToken(report.token, call->response()->mutable_token());
-                       call->Finish(grpc::Status::OK);
-                     }));
+    SessionOf(call)->Get(
+        call->request().collection(), *std::move(ids), projection->select(), std::move(options),
+        WithProjection<gateway::RecordsReport>(
+            call, *projection, [call](gateway::RecordsReport report) {
+              FillRecords(std::move(report.records), call->response()->mutable_points());
+              FillToken(report.token, call->response()->mutable_token());
+              call->Finish(grpc::Status::OK);
+            }));
   }
 
   void Scroll(ScrollCall* call) {
@@ -327,18 +349,18 @@ class GrpcService final : public net::Service {
     }
     const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
     if (!projection.ok()) return FinishWithError(call, projection.status());
-    gateway_.Scroll(request.collection(), std::move(query), projection->select(),
-                    std::move(options),
-                    WithProjection<gateway::RecordsReport>(
-                        call, *projection, [call](gateway::RecordsReport report) {
-                          v1::ScrollResponse* response = call->response();
-                          FillRecords(std::move(report.records), response->mutable_points());
-                          if (report.next.has_value()) {
-                            FillPointId(*report.next, response->mutable_next());
-                          }
-                          FillToken(report.token, response->mutable_token());
-                          call->Finish(grpc::Status::OK);
-                        }));
+    SessionOf(call)->Scroll(
+        request.collection(), std::move(query), projection->select(), std::move(options),
+        WithProjection<gateway::RecordsReport>(
+            call, *projection, [call](gateway::RecordsReport report) {
+              v1::ScrollResponse* response = call->response();
+              FillRecords(std::move(report.records), response->mutable_points());
+              if (report.next.has_value()) {
+                FillPointId(*report.next, response->mutable_next());
+              }
+              FillToken(report.token, response->mutable_token());
+              call->Finish(grpc::Status::OK);
+            }));
   }
 
   void Count(CountCall* call) {
@@ -347,7 +369,7 @@ class GrpcService final : public net::Service {
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<FilterRef> filter = ToFilter(call->request().filter());
     if (!filter.ok()) return FinishWithError(call, filter.status());
-    gateway_.Count(
+    SessionOf(call)->Count(
         call->request().collection(), *std::move(filter), std::move(options),
         MakeCallback<gateway::CountReport>(call, [call](const gateway::CountReport& report) {
           call->response()->set_count(report.count);
@@ -358,7 +380,7 @@ class GrpcService final : public net::Service {
   void CreateCollection(CreateCollectionCall* call) {
     StatusOr<CollectionConfig> config = ToCollectionConfig(call->request().config());
     if (!config.ok()) return FinishWithError(call, config.status());
-    gateway_.CreateCollection(
+    SessionOf(call)->CreateCollection(
         {*std::move(config)}, call->DeadlineBy(*options_.clock),
         MakeCallback<cluster::CollectionInfo>(call, [call](const cluster::CollectionInfo& info) {
           FillCollection(info, call->response()->mutable_collection());
@@ -366,24 +388,24 @@ class GrpcService final : public net::Service {
   }
 
   void GetCollection(GetCollectionCall* call) {
-    gateway_.GetCollection(call->request().name(), call->DeadlineBy(*options_.clock),
-                           MakeCallback<gateway::CollectionReport>(
-                               call, [call](const gateway::CollectionReport& report) {
-                                 FillCollection(report.info,
-                                                call->response()->mutable_collection());
-                                 FillStats(report.stats, call->response()->mutable_stats());
-                                 FillFailedShards(report, call->response());
-                               }));
+    SessionOf(call)->GetCollection(call->request().name(), call->DeadlineBy(*options_.clock),
+                                   MakeCallback<gateway::CollectionReport>(
+                                       call, [call](const gateway::CollectionReport& report) {
+                                         FillCollection(report.info,
+                                                        call->response()->mutable_collection());
+                                         FillStats(report.stats, call->response()->mutable_stats());
+                                         FillFailedShards(report, call->response());
+                                       }));
   }
 
   void ListCollections(ListCollectionsCall* call) {
     using Infos = std::vector<cluster::CollectionInfo>;
-    gateway_.ListCollections(call->DeadlineBy(*options_.clock),
-                             MakeCallback<Infos>(call, [call](const Infos& infos) {
-                               for (const cluster::CollectionInfo& info : infos) {
-                                 FillCollection(info, call->response()->add_collections());
-                               }
-                             }));
+    SessionOf(call)->ListCollections(call->DeadlineBy(*options_.clock),
+                                     MakeCallback<Infos>(call, [call](const Infos& infos) {
+                                       for (const cluster::CollectionInfo& info : infos) {
+                                         FillCollection(info, call->response()->add_collections());
+                                       }
+                                     }));
   }
 
   void ChangeCollection(ChangeCollectionCall* call) {
@@ -392,9 +414,9 @@ class GrpcService final : public net::Service {
     const auto alter = [call](cluster::CollectionSettings* settings) {
       return AlterSettings(call->request(), settings);
     };
-    const auto find = [this, call, deadline, name](StatusOr<uint64_t> version) {
+    const auto find = [call, deadline, name](StatusOr<uint64_t> version) {
       if (!version.ok()) return FinishWithError(call, version.status());
-      gateway_.FindCollection(
+      SessionOf(call)->FindCollection(
           name, {.deadline = deadline}, [call](const StatusOr<cluster::CollectionInfo>& info) {
             if (!info.ok()) {
               return FinishWithError(
@@ -405,7 +427,7 @@ class GrpcService final : public net::Service {
             call->Finish(grpc::Status::OK);
           });
     };
-    gateway::ChangeSettings(&gateway_, name, alter, deadline, find);
+    gateway::ChangeSettings(SessionOf(call), name, alter, deadline, find);
   }
 
   void DropCollection(DropCollectionCall* call) {
@@ -413,8 +435,9 @@ class GrpcService final : public net::Service {
     const Deadline deadline = call->DeadlineBy(*options_.clock);
     auto done =
         MakeCallback<bool>(call, [call](bool existed) { call->response()->set_existed(existed); });
-    if (!call->request().force()) return gateway_.DropCollection(name, deadline, std::move(done));
-    gateway::ForceDropCollection(&gateway_, name, deadline, std::move(done));
+    if (!call->request().force())
+      return SessionOf(call)->DropCollection(name, deadline, std::move(done));
+    gateway::ForceDropCollection(SessionOf(call), name, deadline, std::move(done));
   }
 
   void CreatePayloadIndex(CreateIndexCall* call) {
@@ -425,16 +448,16 @@ class GrpcService final : public net::Service {
 
   template <typename CallType>
   void SetPayloadIndex(CallType* call, std::optional<PayloadIndex> index) {
-    gateway_.ChangeCluster(cluster::SetPayloadIndex{call->request().collection(),
-                                                    call->request().field(), std::move(index)},
-                           call->DeadlineBy(*options_.clock),
-                           MakeCallback<uint64_t>(call, [call](uint64_t version) {
-                             call->response()->set_map_version(version);
-                           }));
+    SessionOf(call)->ChangeCluster(
+        cluster::SetPayloadIndex{call->request().collection(), call->request().field(),
+                                 std::move(index)},
+        call->DeadlineBy(*options_.clock), MakeCallback<uint64_t>(call, [call](uint64_t version) {
+          call->response()->set_map_version(version);
+        }));
   }
 
   void ClusterStatus(ClusterStatusCall* call) {
-    gateway_.ClusterStatus(
+    SessionOf(call)->ClusterStatus(
         call->DeadlineBy(*options_.clock),
         MakeCallback<cluster::ClusterStatus>(call, [call](const cluster::ClusterStatus& s) {
           FillClusterStatus(s, call->response());
@@ -449,17 +472,17 @@ class GrpcService final : public net::Service {
     const TimePoint now = options_.clock->Now();
     Deadline deadline = call->DeadlineBy(*options_.clock);
     if (deadline != kNoDeadline && deadline > now) deadline -= (deadline - now) / 16;
-    gateway_.ChangeCluster(*std::move(change), deadline,
-                           MakeCallback<uint64_t>(call, [call](uint64_t version) {
-                             call->response()->set_map_version(version);
-                           }));
+    SessionOf(call)->ChangeCluster(*std::move(change), deadline,
+                                   MakeCallback<uint64_t>(call, [call](uint64_t version) {
+                                     call->response()->set_map_version(version);
+                                   }));
   }
 
   void CreateApiKey(CreateApiKeyCall* call) {
     StatusOr<gateway::ApiKeyRequest> request = ToApiKeyRequest(call->request());
     if (!request.ok()) return FinishWithError(call, request.status());
     gateway::IssueApiKey(
-        &gateway_, *std::move(request), options_.clock->WallTimeMs(),
+        SessionOf(call), *std::move(request), options_.clock->WallTimeMs(),
         call->DeadlineBy(*options_.clock),
         MakeCallback<gateway::IssuedApiKey>(call, [call](const gateway::IssuedApiKey& issued) {
           FillApiKey(issued.key, call->response()->mutable_key());
@@ -469,16 +492,16 @@ class GrpcService final : public net::Service {
 
   void ListApiKeys(ListApiKeysCall* call) {
     using Keys = std::vector<ApiKey>;
-    gateway_.ListApiKeys(call->DeadlineBy(*options_.clock),
-                         MakeCallback<Keys>(call, [call](const Keys& keys) {
-                           for (const ApiKey& key : keys) {
-                             FillApiKey(key, call->response()->add_keys());
-                           }
-                         }));
+    SessionOf(call)->ListApiKeys(call->DeadlineBy(*options_.clock),
+                                 MakeCallback<Keys>(call, [call](const Keys& keys) {
+                                   for (const ApiKey& key : keys) {
+                                     FillApiKey(key, call->response()->add_keys());
+                                   }
+                                 }));
   }
 
   void RevokeApiKey(RevokeApiKeyCall* call) {
-    gateway_.ChangeCluster(
+    SessionOf(call)->ChangeCluster(
         cluster::RevokeApiKey{call->request().name()}, call->DeadlineBy(*options_.clock),
         MakeCallback<uint64_t>(
             call, [call](uint64_t version) { call->response()->set_map_version(version); }));
@@ -486,7 +509,7 @@ class GrpcService final : public net::Service {
 
   void CompactShard(CompactShardCall* call) {
     const v1::CompactShardRequest& request = call->request();
-    gateway_.CompactShard(
+    SessionOf(call)->CompactShard(
         request.collection(), ShardId(request.shard_id()), ReadOptionsOf(*call),
         MakeCallback<gateway::CompactReport>(call, [call](const gateway::CompactReport& report) {
           FillCompactReport(report, call->response());
@@ -495,7 +518,7 @@ class GrpcService final : public net::Service {
 
   void VerifyShard(VerifyShardCall* call) {
     const v1::VerifyShardRequest& request = call->request();
-    gateway_.VerifyShard(
+    SessionOf(call)->VerifyShard(
         request.collection(), ShardId(request.shard_id()), ReadOptionsOf(*call),
         MakeCallback<gateway::VerifyReport>(call, [call](const gateway::VerifyReport& report) {
           FillVerifyReport(report, call->response());
@@ -575,7 +598,6 @@ class GrpcService final : public net::Service {
   }
 
   const GrpcServiceOptions options_;
-  gateway::Gateway& gateway_;
 };
 
 }  // namespace

@@ -2,8 +2,8 @@
 
 #include <memory>
 
+#include "auth/access_control.h"
 #include "base/clock.h"
-#include "gateway/gateway.h"
 #include "model/limits.h"
 
 namespace vectron::net {
@@ -14,7 +14,7 @@ namespace vectron::api {
 
 struct GrpcServiceOptions {
   // Not owned. Must outlive the service.
-  gateway::Gateway* gateway = nullptr;
+  auth::AccessControl* access = nullptr;
   const Clock* clock = nullptr;
   Limits limits;
   // The maximum number of concurrent writes per StoreVectors stream.

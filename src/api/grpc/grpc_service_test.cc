@@ -35,7 +35,9 @@ class GrpcServiceTest : public ::testing::Test {
     gateway::GatewayOptions options = cluster_.OptionsFor(SystemClock());
     options.limits = limits;
     gateway_ = gateway::MakeGateway(std::move(options));
-    service_ = MakeGrpcService({.gateway = gateway_.get(),
+    access_ = std::make_unique<auth::AccessControl>(
+        auth::AccessControlOptions{.gateway = gateway_.get(), .clock = &SystemClock()});
+    service_ = MakeGrpcService({.access = access_.get(),
                                 .clock = &SystemClock(),
                                 .limits = limits,
                                 .decode_budget = decode_budget_});
@@ -113,6 +115,7 @@ class GrpcServiceTest : public ::testing::Test {
   Budget::Options decode_budget_;  // Read by SetUp.
   gateway::FakeCluster cluster_{3};
   std::unique_ptr<gateway::Gateway> gateway_;
+  std::unique_ptr<auth::AccessControl> access_;
   std::unique_ptr<net::Service> service_;
   std::unique_ptr<net::GrpcServer> server_;
   std::shared_ptr<grpc::Channel> channel_;

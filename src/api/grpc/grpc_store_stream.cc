@@ -7,7 +7,9 @@
 #include <utility>
 
 #include "api/grpc/grpc_convert.h"
+#include "api/grpc/request_head.h"
 #include "api/grpc/request_parser.h"
+#include "auth/session.h"
 #include "base/mutex.h"
 #include "gateway/decode_budget.h"
 #include "net/grpc/service.h"
@@ -42,6 +44,14 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
   void OnBegin() override {
     deadline_ = DeadlineBy(*options_.clock);
+    first_session_ = options_.access->Authenticate(RequestHeadOf(head()));
+    if (!first_session_.ok()) {
+      {
+        MutexLock lock(mutex_);
+        finished_ = true;
+      }
+      return Finish(net::ToGrpcStatus(first_session_.status()));
+    }
     MutexLock lock(mutex_);
     MaybeRead();
   }
@@ -68,7 +78,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
       }
     }
     if (ok) {
-      Write(std::move(batch));
+      Authenticate(std::move(batch));
     } else {
       MaybeFinish();
     }
@@ -122,18 +132,32 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     return ToUpsertPoints(batch.request);
   }
 
-  void Write(std::unique_ptr<Batch> batch) {
+  // Each message counts as a request, so a stream neither outlives its credential nor escapes the
+  // rate limits.
+  void Authenticate(std::unique_ptr<Batch> batch) {
+    const StatusOr<std::shared_ptr<auth::Session>> session =
+        batch->response.message_index() == 0 ? first_session_
+                                             : options_.access->Authenticate(RequestHeadOf(head()));
+    if (!session.ok()) return OnStored(std::move(batch), session.status());
+    (*session)->Confirm(deadline_, [self = shared_from_this(), session = *session,
+                                    batch = std::move(batch)](const Status& status) mutable {
+      if (!status.ok()) return self->OnStored(std::move(batch), status);
+      self->Write(session.get(), std::move(batch));
+    });
+  }
+
+  void Write(auth::Session* session, std::unique_ptr<Batch> batch) {
     StatusOr<UpsertPoints> op = DecodeMessage(*batch);
     if (!op.ok()) return OnStored(std::move(batch), op.status());
     gateway::RequestOptions request{.deadline = deadline_,
                                     .write_session = ToWriteSession(batch->request.session())};
     // Copy the name before `batch` is moved into the callback.
     std::string collection = batch->request.collection();
-    options_.gateway->Write(std::move(collection), *std::move(op), std::move(request),
-                            [self = shared_from_this(), batch = std::move(batch)](
-                                StatusOr<gateway::WriteReport> report) mutable {
-                              self->OnStored(std::move(batch), std::move(report));
-                            });
+    session->Write(std::move(collection), *std::move(op), std::move(request),
+                   [self = shared_from_this(),
+                    batch = std::move(batch)](StatusOr<gateway::WriteReport> report) mutable {
+                     self->OnStored(std::move(batch), std::move(report));
+                   });
   }
 
   void OnStored(std::unique_ptr<Batch> batch, StatusOr<gateway::WriteReport> report) {
@@ -221,6 +245,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
   const GrpcServiceOptions options_;
   Deadline deadline_ = kNoDeadline;
+  StatusOr<std::shared_ptr<auth::Session>> first_session_;
   std::atomic<bool> cancelled_{false};
 
   Mutex mutex_;

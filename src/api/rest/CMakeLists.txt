@@ -45,7 +45,7 @@ vectron_library(vectron_api_rest
     write_report.cc
     write_routes.cc
     "${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"
-  DEPS vectron_gateway
+  DEPS vectron_auth vectron_gateway
   PRIVATE_DEPS vectron_net Boost::headers)
 target_compile_definitions(vectron_api_rest PRIVATE VECTRON_VERSION="${PROJECT_VERSION}")
 

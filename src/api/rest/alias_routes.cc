@@ -70,7 +70,7 @@ void ChangeAliases(const RestContext& context, const CallPtr& call) {
                          ParseActions(call->request().body));
   cluster::ClusterChange change = actions;
   if (HasFlag(*call, "force")) change = cluster::ForceChangeAliases{actions.changes};
-  context.gateway->ChangeCluster(std::move(change), options.deadline,
+  call->session()->ChangeCluster(std::move(change), options.deadline,
                                  Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 
@@ -96,7 +96,7 @@ void List(const RestContext& context, const CallPtr& call, const std::string& co
     json.End(']').End('}');
     is_known ? call->SendOk(std::move(out)) : call->SendError(CollectionNotFound(collection));
   };
-  context.gateway->ListCollections(options.deadline,
+  call->session()->ListCollections(options.deadline,
                                    Then<std::vector<cluster::CollectionInfo>>(call, respond));
 }
 

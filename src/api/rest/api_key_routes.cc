@@ -104,7 +104,7 @@ void PutApiKey(const RestContext& context, const CallPtr& call) {
     call->AddHeader("Cache-Control", "no-store");
     call->SendOk(std::move(out));
   };
-  gateway::IssueApiKey(context.gateway, std::move(request), context.clock->WallTimeMs(),
+  gateway::IssueApiKey(call->session(), std::move(request), context.clock->WallTimeMs(),
                        options.deadline, Then<gateway::IssuedApiKey>(call, respond));
 }
 
@@ -119,13 +119,13 @@ void GetApiKeys(const RestContext& context, const CallPtr& call) {
     json.End(']').End('}');
     call->SendOk(std::move(out));
   };
-  context.gateway->ListApiKeys(options.deadline, Then<std::vector<ApiKey>>(call, respond));
+  call->session()->ListApiKeys(options.deadline, Then<std::vector<ApiKey>>(call, respond));
 }
 
 void DeleteApiKey(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  context.gateway->ChangeCluster(cluster::RevokeApiKey{call->param(0)}, options.deadline,
+  call->session()->ChangeCluster(cluster::RevokeApiKey{call->param(0)}, options.deadline,
                                  Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 

@@ -8,8 +8,10 @@
 #include <vector>
 
 #include "api/rest/http/types.h"
+#include "auth/session.h"
 #include "base/budget.h"
 #include "base/callback.h"
+#include "base/check.h"
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/fair_executor.h"
@@ -36,6 +38,11 @@ class Call {
 
   const HttpRequest& request() const { return exchange_->request(); }
   HttpExchange& exchange() const { return *exchange_; }
+  // The gateway, with the rights of the request's sender. Not available to public routes.
+  auth::Session* session() const {
+    VECTRON_CHECK(request().session != nullptr);
+    return request().session.get();
+  }
   // Returns the path parameter at `index`, in the order of the route pattern.
   const std::string& param(size_t index) const { return params_.at(index); }
   const QueryParams& query() const { return query_; }

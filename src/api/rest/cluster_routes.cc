@@ -11,22 +11,21 @@ namespace {
 void GetCluster(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  context.gateway->ClusterStatus(
+  call->session()->ClusterStatus(
       options.deadline,
       Then<cluster::ClusterStatus>(call, [&context, call](const cluster::ClusterStatus& status) {
         call->SendOk(
-            WriteClusterInfo(status, context.gateway->node(), context.clock->WallTimeMs()));
+            WriteClusterInfo(status, call->session()->node(), context.clock->WallTimeMs()));
       }));
 }
 
 // The status lists collections by name. Any other name is resolved only then, because that needs a
 // quorum, and this route must work without one.
-void SendReplicas(const RestContext& context, const CallPtr& call, Deadline deadline,
-                  cluster::ClusterStatus status) {
-  const NodeId self = context.gateway->node();
+void SendReplicas(const CallPtr& call, Deadline deadline, cluster::ClusterStatus status) {
+  const NodeId self = call->session()->node();
   StatusOr<std::string> by_name = WriteCollectionClusterInfo(status, self, call->param(0));
   if (by_name.ok()) return call->SendOk(*std::move(by_name));
-  context.gateway->FindCollection(
+  call->session()->FindCollection(
       call->param(0), {.deadline = deadline},
       Then<cluster::CollectionInfo>(
           call, [call, self, status = std::move(status)](const cluster::CollectionInfo& info) {
@@ -39,12 +38,11 @@ void SendReplicas(const RestContext& context, const CallPtr& call, Deadline dead
 void GetCollectionCluster(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  context.gateway->ClusterStatus(
-      options.deadline,
-      Then<cluster::ClusterStatus>(
-          call, [&context, call, deadline = options.deadline](cluster::ClusterStatus status) {
-            SendReplicas(context, call, deadline, std::move(status));
-          }));
+  call->session()->ClusterStatus(
+      options.deadline, Then<cluster::ClusterStatus>(call, [call, deadline = options.deadline](
+                                                               cluster::ClusterStatus status) {
+        SendReplicas(call, deadline, std::move(status));
+      }));
 }
 
 }  // namespace

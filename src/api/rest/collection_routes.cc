@@ -30,7 +30,7 @@ StatusOr<Deadline> ParseDeadline(const RestContext& context, const CallPtr& call
 
 void ListCollections(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
-  context.gateway->ListCollections(
+  call->session()->ListCollections(
       deadline,
       Then<std::vector<cluster::CollectionInfo>>(
           call, [call](std::vector<cluster::CollectionInfo> collections) {
@@ -54,7 +54,7 @@ struct CollectionDetails {
 };
 
 // Counts the points that have `field` and each later indexed field, then sends the response.
-void CountIndexed(const RestContext& context, const CallPtr& call, Deadline deadline,
+void CountIndexed(const CallPtr& call, Deadline deadline,
                   const std::shared_ptr<CollectionDetails>& details,
                   PayloadSchema::const_iterator field) {
   // Bounded because each counted field is kept in memory; see PayloadIndexes.
@@ -67,29 +67,28 @@ void CountIndexed(const RestContext& context, const CallPtr& call, Deadline dead
       report.stats.unindexed_payload_count > kUnindexedCountMax) {
     return call->SendOk(WriteCollectionInfo(report, details->counts));
   }
-  context.gateway->Count(
+  call->session()->Count(
       report.info.config.name, WithField(field->first),
       {.deadline = deadline, .catalog = report.catalog},
-      ThenAlways<gateway::CountReport>(call, [&context, call, deadline, details, field](
-                                                 const StatusOr<gateway::CountReport>& counted) {
-        // The collection is reported even if some shards are failing. Every further count would
-        // wait for them again.
-        if (!counted.ok())
-          return call->SendOk(WriteCollectionInfo(details->report, details->counts));
-        details->counts[field->first] = counted->count;
-        CountIndexed(context, call, deadline, details, std::next(field));
-      }));
+      ThenAlways<gateway::CountReport>(
+          call, [call, deadline, details, field](const StatusOr<gateway::CountReport>& counted) {
+            // The collection is reported even if some shards are failing. Every further count would
+            // wait for them again.
+            if (!counted.ok())
+              return call->SendOk(WriteCollectionInfo(details->report, details->counts));
+            details->counts[field->first] = counted->count;
+            CountIndexed(call, deadline, details, std::next(field));
+          }));
 }
 
 void GetCollection(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
-  context.gateway->GetCollection(
+  call->session()->GetCollection(
       call->param(0), deadline,
-      Then<gateway::CollectionReport>(call, [&context, call,
-                                             deadline](gateway::CollectionReport report) {
+      Then<gateway::CollectionReport>(call, [call, deadline](gateway::CollectionReport report) {
         const auto details =
             std::make_shared<CollectionDetails>(CollectionDetails{std::move(report), {}});
-        CountIndexed(context, call, deadline, details, details->report.info.payload_schema.begin());
+        CountIndexed(call, deadline, details, details->report.info.payload_schema.begin());
       }));
 }
 
@@ -97,7 +96,7 @@ void CreateCollection(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
   VECTRON_ASSIGN_OR_SEND(call, cluster::CollectionSettings settings,
                          ParseCreateCollection(call->param(0), call->request().body));
-  context.gateway->CreateCollection(
+  call->session()->CreateCollection(
       std::move(settings), deadline,
       Then<cluster::CollectionInfo>(
           call, [call](const cluster::CollectionInfo&) { call->SendOk("true"); }));
@@ -107,7 +106,7 @@ void UpdateCollection(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
   VECTRON_ASSIGN_OR_SEND(call, const SettingsPatch patch, ParseSettingsPatch(call->request().body));
   gateway::ChangeSettings(
-      context.gateway, call->param(0),
+      call->session(), call->param(0),
       [patch](cluster::CollectionSettings* settings) {
         return ApplySettingsPatch(patch, settings);
       },
@@ -120,10 +119,10 @@ void DropCollection(const RestContext& context, const CallPtr& call) {
       ParseCallOptions(*call, {QueryParam::kTimeout, QueryParam::kForce}, context.default_timeout));
   auto done = Then<bool>(call, [call](bool dropped) { call->SendOk(dropped ? "true" : "false"); });
   if (HasFlag(*call, "force")) {
-    return gateway::ForceDropCollection(context.gateway, call->param(0), options.deadline,
+    return gateway::ForceDropCollection(call->session(), call->param(0), options.deadline,
                                         std::move(done));
   }
-  context.gateway->DropCollection(call->param(0), options.deadline, std::move(done));
+  call->session()->DropCollection(call->param(0), options.deadline, std::move(done));
 }
 
 // Creating and deleting a payload index use the same response format as writes.
@@ -140,9 +139,9 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
   if (HasFlag(*call, "wait")) {
     // A count that filters on the field waits until the index is built.
     FilterRef filter = FilterOverIndexes({{request.field, request.index}});
-    respond = Then<uint64_t>(
-        call, [&context, call, options, filter = std::move(filter)](uint64_t map_version) {
-          context.gateway->Count(
+    respond =
+        Then<uint64_t>(call, [call, options, filter = std::move(filter)](uint64_t map_version) {
+          call->session()->Count(
               call->param(0), filter,
               {.deadline = options.deadline, .origin = gateway::RequestOptions::Origin::kQuery},
               ThenAlways<gateway::CountReport>(
@@ -153,7 +152,7 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
                   }));
         });
   }
-  context.gateway->ChangeCluster(
+  call->session()->ChangeCluster(
       cluster::SetPayloadIndex{call->param(0), std::move(request.field), std::move(request.index)},
       options.deadline, std::move(respond));
 }
@@ -161,14 +160,14 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
 void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
-  context.gateway->ChangeCluster(
+  call->session()->ChangeCluster(
       cluster::SetPayloadIndex{call->param(0), call->param(1), std::nullopt}, options.deadline,
       SendCompletedCallback(call));
 }
 
 void CollectionExists(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
-  context.gateway->FindCollection(
+  call->session()->FindCollection(
       call->param(0), {.deadline = deadline},
       ThenAlways<cluster::CollectionInfo>(
           call, [call](const StatusOr<cluster::CollectionInfo>& found) {
@@ -182,8 +181,8 @@ void CollectionExists(const RestContext& context, const CallPtr& call) {
 
 }  // namespace
 
-void SendEmptyList(const RestContext& context, const CallPtr& call, Deadline deadline) {
-  context.gateway->FindCollection(
+void SendEmptyList(const CallPtr& call, Deadline deadline) {
+  call->session()->FindCollection(
       call->param(0), {.deadline = deadline},
       Then<cluster::CollectionInfo>(
           call, [call](const cluster::CollectionInfo&) { call->SendOk("[]"); }));

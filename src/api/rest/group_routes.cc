@@ -66,14 +66,14 @@ void SendGroups(const CallPtr& call, const GroupsResponse& response) {
   call->SendOk(std::move(out), extra);
 }
 
-void LookUpGroups(const RestContext& context, const CallPtr& call,
-                  const gateway::RequestOptions& options, GroupsResponse response) {
+void LookUpGroups(const CallPtr& call, const gateway::RequestOptions& options,
+                  GroupsResponse response) {
   const ParsedGroups::Lookup& lookup = *response.request.lookup;
   std::vector<PointId> ids = gateway::PointIdsOf(response.report);
   if (ids.empty()) return SendGroups(call, response);
   const std::string collection = lookup.collection;
   const Select select = MakeSelect(lookup.payload, lookup.vectors);
-  context.gateway->Get(collection, std::move(ids), select, options,
+  call->session()->Get(collection, std::move(ids), select, options,
                        ThenAlways<gateway::RecordsReport>(
                            call, [call, collection, response = std::move(response)](
                                      StatusOr<gateway::RecordsReport> report) mutable {
@@ -96,14 +96,13 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups>
   if (request.lookup.has_value()) query.lookup_collection = request.lookup->collection;
   gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAlways, &options.catalog);
   const Select select = MakeSelect(request.payload, request.vectors);
-  context.gateway->QueryGroups(
+  call->session()->QueryGroups(
       call->param(0), std::move(query), select, options,
-      Then<gateway::GroupsReport>(call, [&context, call, options, request = std::move(request)](
+      Then<gateway::GroupsReport>(call, [call, options, request = std::move(request)](
                                             gateway::GroupsReport report) mutable {
         const bool has_lookup = request.lookup.has_value();
         GroupsResponse response{std::move(request), std::move(report), {}};
-        has_lookup ? LookUpGroups(context, call, options, std::move(response))
-                   : SendGroups(call, response);
+        has_lookup ? LookUpGroups(call, options, std::move(response)) : SendGroups(call, response);
       }));
 }
 

@@ -18,7 +18,7 @@ void Change(const RestContext& context, const CallPtr& call, StatusOr<ChangeIdSe
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   if (!change.ok()) return call->SendError(change.status());
   const bool deletes = change->kind == ChangeIdSet::Kind::kDelete;
-  context.gateway->Write(
+  call->session()->Write(
       call->param(0), *std::move(change), std::move(options),
       Then<gateway::WriteReport>(call, [call, deletes](const gateway::WriteReport& report) {
         if (!report.status.ok()) return SendWriteReport(call, report);
@@ -63,7 +63,7 @@ void Get(const RestContext& context, const CallPtr& call) {
   // An empty name would select all sets.
   const Status valid = ValidateIdSetName(call->param(1));
   if (!valid.ok()) return call->SendError(valid);
-  context.gateway->Aggregate(
+  call->session()->Aggregate(
       call->param(0), {IdSetAggregation{call->param(1)}}, std::move(options),
       Then<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
         AddSessionHeader(call, report.token);
@@ -77,7 +77,7 @@ void Get(const RestContext& context, const CallPtr& call) {
 void ListSets(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  context.gateway->Aggregate(
+  call->session()->Aggregate(
       call->param(0), {IdSetAggregation{}}, std::move(options),
       Then<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
         AddSessionHeader(call, report.token);
@@ -95,7 +95,7 @@ void ScrollIdSet(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, ScrollQuery query,
                          ParseIdSetScroll(call->param(1), call->request().body));
-  context.gateway->Scroll(
+  call->session()->Scroll(
       call->param(0), std::move(query), {}, std::move(options),
       Then<gateway::RecordsReport>(call, [call](const gateway::RecordsReport& report) {
         AddSessionHeader(call, report.token);

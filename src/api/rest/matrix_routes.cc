@@ -67,7 +67,7 @@ void Run(const RestContext& context, const CallPtr& call, MatrixWriter write) {
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const gateway::MatrixQuery request,
                          ParseMatrix(call->request().body));
-  context.gateway->QueryMatrix(
+  call->session()->QueryMatrix(
       call->param(0), request, std::move(options),
       Then<gateway::Matrix>(
           call, [call, write](const gateway::Matrix& matrix) { Send(call, matrix, write); }));

@@ -40,7 +40,8 @@ class OpenApiTest : public testing::Test {
 TEST_F(OpenApiTest, ListsExactlyTheSupportedRoutes) {
   MetricsRegistry registry;
   FakeGateway gateway;
-  const RestServer server({}, &gateway, &registry, &SystemClock());
+  auth::AccessControl access({.gateway = &gateway, .clock = &SystemClock()});
+  const RestServer server({}, &access, &registry, &SystemClock());
   std::vector<std::string> described;
   for (const auto& [path, methods] : dom::object(root_["paths"])) {
     for (const auto& [method, operation] : dom::object(methods)) {

@@ -33,9 +33,9 @@ void Retrieve(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, RetrieveRequest request, ParseRetrieve(call->request().body));
-  if (request.ids.empty()) return SendEmptyList(context, call, options.deadline);
+  if (request.ids.empty()) return SendEmptyList(call, options.deadline);
   const Select select = MakeSelect(request.payload, request.vectors);
-  context.gateway->Get(
+  call->session()->Get(
       call->param(0), std::move(request.ids), select, std::move(options),
       Then<gateway::RecordsReport>(
           call, [call, payload = std::move(request.payload),
@@ -49,7 +49,7 @@ void GetPoint(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, PointId id, PointIdFromText(call->param(1)));
   const Select select = MakeSelect(PayloadSelector::All(), VectorSelector::All());
-  context.gateway->Get(
+  call->session()->Get(
       call->param(0), {id}, select, std::move(options),
       Then<gateway::RecordsReport>(call, [call, id](const gateway::RecordsReport& report) {
         AddSessionHeader(call, report.token);
@@ -86,7 +86,7 @@ void Scroll(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, ScrollBody request, ParseScroll(call->request().body));
   const ScrollQuery query = request.query;
   const Select select = MakeSelect(request.payload, request.vectors);
-  context.gateway->Scroll(
+  call->session()->Scroll(
       call->param(0), query, select, std::move(options),
       Then<gateway::RecordsReport>(
           call, [call, request = std::move(request)](const gateway::RecordsReport& report) {
@@ -98,7 +98,7 @@ void Count(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, FilterRef filter, ParseCount(call->request().body));
-  context.gateway->Count(
+  call->session()->Count(
       call->param(0), std::move(filter), std::move(options),
       Then<gateway::CountReport>(call, [call](const gateway::CountReport& report) {
         AddSessionHeader(call, report.token);
@@ -110,7 +110,7 @@ void Facet(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, AggregationQuery query, ParseFacet(call->request().body));
-  context.gateway->Aggregate(
+  call->session()->Aggregate(
       call->param(0), std::move(query), std::move(options),
       Then<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
         AddSessionHeader(call, report.token);

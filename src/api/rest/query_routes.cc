@@ -67,13 +67,13 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<P
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kSearchParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, std::vector<ParsedQuery> queries, std::move(parsed));
-  if (queries.empty()) return SendEmptyList(context, call, options.deadline);
+  if (queries.empty()) return SendEmptyList(call, options.deadline);
   std::vector<gateway::QueryTree> trees;
   trees.reserve(queries.size());
   for (ParsedQuery& query : queries) trees.push_back(std::move(query.tree));
   const Select select = UnionOfSelects(queries);
   const bool allow_partial = options.allow_partial;
-  context.gateway->Query(
+  call->session()->Query(
       call->param(0), std::move(trees), select, std::move(options),
       Then<gateway::SearchReport>(call, [call, queries = std::move(queries), shape,
                                          allow_partial](const gateway::SearchReport& report) {

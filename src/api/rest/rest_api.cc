@@ -1,31 +1,42 @@
 #include "api/rest/rest_api.h"
 
+#include <fmt/format.h>
+
 #include <utility>
 
 namespace vectron::api::rest {
 namespace {
 
-HttpServerOptions MakeHttpOptions(const RestOptions& options, Router* router) {
+HttpServerOptions MakeHttpOptions(const RestOptions& options, auth::AccessControl* access,
+                                  Router* router) {
   HttpServerOptions http = options.http;
   http.body_bytes_max = options.limits.request_bytes_max;
   http.connections_max = options.limits.connections_max;
   http.on_rejected = [router](int status) { router->CountRejected(status); };
+  http.authenticate = [access,
+                       router](const HttpHead& head) -> StatusOr<std::shared_ptr<auth::Session>> {
+    // Nobody may make the server buffer a body without a credential.
+    if (!head.has_body && router->IsPublic(head.method, head.target)) return nullptr;
+    // The query string is left out, because clients sometimes put secrets there.
+    const std::string operation =
+        fmt::format("{} {}", head.method, head.target.substr(0, head.target.find('?')));
+    return access->Authenticate({head.api_key, head.authorization, operation, head.peer});
+  };
   return http;
 }
 
 }  // namespace
 
-RestServer::RestServer(const RestOptions& options, gateway::Gateway* gateway,
+RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
                        MetricsRegistry* registry, const Clock* clock)
-    : context_{.gateway = gateway,
-               .registry = registry,
+    : context_{.registry = registry,
                .clock = clock,
                .limits = options.limits,
                .default_timeout = options.default_timeout,
                .readiness = options.readiness},
       router_(registry, clock, options.decode_budget, options.default_timeout),
       server_(
-          MakeHttpOptions(options, &router_),
+          MakeHttpOptions(options, access, &router_),
           [this](const HttpExchangePtr& exchange) { router_.Route(exchange); }, clock) {
   AddServiceRoutes(context_, &router_);
   AddClusterRoutes(context_, &router_);

@@ -7,6 +7,7 @@
 
 #include "api/rest/http/server.h"
 #include "api/rest/router.h"
+#include "auth/access_control.h"
 #include "base/clock.h"
 #include "base/metrics.h"
 #include "gateway/gateway.h"
@@ -25,9 +26,9 @@ struct RestOptions {
   Budget::Options decode_budget = {};  // Per request; see DecodeScope.
 };
 
-// Dependencies of the route handlers. The pointees must outlive the server.
+// Dependencies of the route handlers. The pointees must outlive the server. Handlers reach the
+// gateway through Call::session.
 struct RestContext {
-  gateway::Gateway* gateway = nullptr;
   const MetricsRegistry* registry = nullptr;
   const Clock* clock = nullptr;
   Limits limits;
@@ -50,9 +51,9 @@ inline auto RouteAdder(const RestContext& context, Router* router) {
 // thread.
 class RestServer {
  public:
-  // `gateway`, `registry` and `clock` must outlive the server, as must the components that complete
+  // `access`, `registry` and `clock` must outlive the server, as must the components that complete
   // pending gateway requests. The callbacks of those requests may still run after Stop.
-  RestServer(const RestOptions& options, gateway::Gateway* gateway, MetricsRegistry* registry,
+  RestServer(const RestOptions& options, auth::AccessControl* access, MetricsRegistry* registry,
              const Clock* clock);
   ~RestServer();
   RestServer(const RestServer&) = delete;
@@ -88,7 +89,7 @@ void AddUnsupportedRoutes(Router* router);
 
 // Responds with an empty list if the collection in the path exists. Used for reads with an empty
 // list of ids or queries, which clients do send.
-void SendEmptyList(const RestContext& context, const CallPtr& call, Deadline deadline);
+void SendEmptyList(const CallPtr& call, Deadline deadline);
 
 // Returns the document served at /openapi.json.
 std::string_view OpenApiJson();

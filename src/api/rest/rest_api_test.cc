@@ -205,8 +205,8 @@ TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
               HasSubstr("value 9 invalid, must be from 1 to 7"));
   EXPECT_THAT(create(good, R"(,"hnsw_config":{"m":0})"), HasSubstr("hnsw m is 0"));
   EXPECT_THAT(create(good, R"(,"init_from":{"collection":"x"})"), HasSubstr("init_from"));
-  EXPECT_THAT(create(good, R"(,"strict_mode_config":{"read_rate_limit":1})"),
-              HasSubstr("read_rate_limit is not supported"));
+  EXPECT_THAT(create(good, R"(,"strict_mode_config":{"max_points_count":1})"),
+              HasSubstr("max_points_count is not supported"));
 }
 
 TEST_F(RestApiTest, PointsRoundTrip) {
@@ -645,7 +645,7 @@ TEST_F(RestApiTest, StopsSafelyWithRequestInFlight) {
   RestOptions options;
   options.http.listen = "127.0.0.1:0";
   options.http.drain_timeout = std::chrono::milliseconds(20);
-  RestServer second(options, &gateway_, &registry_, &SystemClock());
+  RestServer second(options, &access_, &registry_, &SystemClock());
   ASSERT_TRUE(second.Start().ok());
   TestClient client(second.port());
   ASSERT_TRUE(client.Send(MakeRequest("GET", "/collections/c", "")));

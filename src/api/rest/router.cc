@@ -37,6 +37,7 @@ struct Router::Entry {
   std::vector<std::string> segments;
   RouteBody body = RouteBody::kNone;
   bool supported = true;
+  bool is_public = false;
   RouteHandler handler;
   std::unique_ptr<RouteMetrics> metrics;
 
@@ -77,6 +78,19 @@ void Router::Add(std::string_view method, std::string_view pattern, RouteBody bo
   entry->handler = std::move(handler);
   entry->metrics = std::make_unique<RouteMetrics>(registry_, fmt::format("{} {}", method, pattern));
   entries_.push_back(std::move(entry));
+}
+
+void Router::AddPublic(std::string_view pattern, RouteHandler handler) {
+  Add("GET", pattern, RouteBody::kNone, std::move(handler));
+  entries_.back()->is_public = true;
+}
+
+bool Router::IsPublic(std::string_view method, std::string_view target) const {
+  if (method != "GET" && method != "HEAD") return method == "OPTIONS";
+  const auto parsed = ParseTarget(target);
+  std::vector<std::string> allowed;
+  const Entry* entry = parsed.ok() ? Find("GET", parsed->segments, &allowed) : nullptr;
+  return entry != nullptr && entry->is_public;
 }
 
 void Router::AddUnsupported(std::string_view method, std::string_view pattern) {
@@ -150,6 +164,15 @@ void Router::Route(const HttpExchangePtr& exchange) {
   const Status content_type_status =
       entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
   if (!content_type_status.ok()) return call->SendError(content_type_status);
+  if (entry->is_public || call->session()->is_confirmed()) return Dispatch(entry, call);
+  call->session()->Confirm(DeadlineOf(*call, default_timeout_),
+                           [this, call, entry](const Status& status) {
+                             if (!status.ok()) return call->SendError(status);
+                             Dispatch(entry, call);
+                           });
+}
+
+void Router::Dispatch(const Entry* entry, const CallPtr& call) {
   call->Run(nullptr, [this, call, entry] {
     const std::shared_ptr<MemoryCharge> memory = gateway::MakeDecodeCharge(
         decode_budget_, DeadlineOf(*call, default_timeout_), call->exchange().client_gone());

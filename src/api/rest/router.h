@@ -27,8 +27,13 @@ class Router {
   // Adds a route such as "/collections/{name}/points". A segment in braces matches any segment, and
   // literal segments take precedence. With kJson, other content types are rejected.
   void Add(std::string_view method, std::string_view pattern, RouteBody body, RouteHandler handler);
+  // Adds a GET route that needs no credential. Its handler has no session.
+  void AddPublic(std::string_view pattern, RouteHandler handler);
   // Adds a Qdrant route that is not supported. Requests get an error that names the route.
   void AddUnsupported(std::string_view method, std::string_view pattern);
+
+  // Whether the request needs no credential. OPTIONS never does, because browsers send none.
+  bool IsPublic(std::string_view method, std::string_view target) const;
 
   // Dispatches a request. Handles 404, 405 and OPTIONS itself, and serves HEAD with the GET
   // handler.
@@ -50,6 +55,7 @@ class Router {
   // that match the path.
   const Entry* Find(std::string_view method, const std::vector<std::string>& segments,
                     std::vector<std::string>* allowed) const;
+  void Dispatch(const Entry* entry, const CallPtr& call);
   void Reject(const HttpExchangePtr& exchange, HttpResponse response);
 
   MetricsRegistry* const registry_;

@@ -36,13 +36,14 @@ void SendReadiness(const RestContext& context, const CallPtr& call) {
 void AddServiceRoutes(const RestContext& context, Router* router) {
   router->Add("GET", "/", RouteBody::kNone, SendVersion);
   for (const char* path : {"/healthz", "/livez"}) {
-    router->Add("GET", path, RouteBody::kNone, [](const CallPtr& call) {
+    router->AddPublic(path, [](const CallPtr& call) {
       SendText(call, 200, "healthz check passed", "text/plain");
     });
   }
-  router->Add("GET", "/readyz", RouteBody::kNone,
-              [&context](const CallPtr& call) { SendReadiness(context, call); });
+  router->AddPublic("/readyz", [&context](const CallPtr& call) { SendReadiness(context, call); });
   router->Add("GET", "/metrics", RouteBody::kNone, [&context](const CallPtr& call) {
+    const Status allowed = call->session()->RequireGlobal(Access::kRead);
+    if (!allowed.ok()) return call->SendError(allowed);
     SendText(call, 200, RenderMetrics(*context.registry),
              "text/plain; version=0.0.4; charset=utf-8");
   });

@@ -15,7 +15,7 @@ void Write(const RestContext& context, WriteParser read, const CallPtr& call) {
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, gateway::WriteRequest request,
                          ParseWrite(call->request().body, read));
-  gateway::RunWrite(context.gateway, call->param(0), std::move(request), std::move(options),
+  gateway::RunWrite(call->session(), call->param(0), std::move(request), std::move(options),
                     Then<gateway::WriteReport>(call, [call](const gateway::WriteReport& report) {
                       SendWriteReport(call, report);
                     }));
@@ -27,7 +27,7 @@ void WriteAll(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, std::vector<gateway::WriteRequest> requests,
                          ParseOperations(call->request().body, context.limits));
   gateway::RunWrites(
-      context.gateway, call->param(0), std::move(requests), std::move(options),
+      call->session(), call->param(0), std::move(requests), std::move(options),
       Then<gateway::BatchReport>(call,
                                  [call](const gateway::BatchReport& report) {
                                    AddSessionHeader(call, report.token);

@@ -19,6 +19,7 @@
 #include "cli/admin/compact.h"
 #include "cli/admin/comparison.h"
 #include "cli/admin/decommission.h"
+#include "cli/client.h"
 #include "cli/exit_codes.h"
 #include "model/collection.h"
 
@@ -199,6 +200,7 @@ class Commands {
     command->add_option("--server", options.server, "gRPC address of any node in the cluster")
         ->type_name("HOST:PORT")
         ->capture_default_str();
+    AddApiKeyFlag(command);
     command->add_option("--timeout", options.timeout_seconds, "timeout of each request, in seconds")
         ->check(CLI::Range(0.001, 3600.0))
         ->capture_default_str();

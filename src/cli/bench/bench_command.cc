@@ -11,6 +11,7 @@
 #include "cli/bench/rpc_baseline.h"
 #include "cli/bench/search.h"
 #include "cli/bench/verify.h"
+#include "cli/client.h"
 #include "cli/exit_codes.h"
 
 namespace vectron::cli {
@@ -28,6 +29,7 @@ void AddServerFlag(CLI::App* command, std::string* server) {
   command->add_option("--server", *server, "gRPC address of the server")
       ->type_name("HOST:PORT")
       ->capture_default_str();
+  AddApiKeyFlag(command);
 }
 
 void AddLoadFlags(CLI::App* command, LoadOptions* load) {

@@ -2,8 +2,11 @@
 
 #include <absl/synchronization/mutex.h>
 #include <grpc/support/log.h>
+#include <grpcpp/support/client_interceptor.h>
 
 #include <mutex>
+#include <utility>
+#include <vector>
 
 #include "base/logging.h"
 
@@ -33,6 +36,34 @@ void SetUpGrpc() {
   });
 }
 
+// Adds the `api-key` metadata to every call. gRPC's call credentials would not work without TLS.
+class ApiKeyInterceptors final : public grpc::experimental::ClientInterceptorFactoryInterface {
+ public:
+  explicit ApiKeyInterceptors(std::string key) : key_(std::move(key)) {}
+
+  grpc::experimental::Interceptor* CreateClientInterceptor(
+      grpc::experimental::ClientRpcInfo*) override {
+    return new Interceptor(key_);
+  }
+
+ private:
+  struct Interceptor final : grpc::experimental::Interceptor {
+    explicit Interceptor(std::string key) : key(std::move(key)) {}
+
+    void Intercept(grpc::experimental::InterceptorBatchMethods* batch) override {
+      if (batch->QueryInterceptionHookPoint(
+              grpc::experimental::InterceptionHookPoints::PRE_SEND_INITIAL_METADATA)) {
+        batch->GetSendInitialMetadata()->emplace("api-key", key);
+      }
+      batch->Proceed();
+    }
+
+    const std::string key;
+  };
+
+  const std::string key_;
+};
+
 }  // namespace
 
 using std::chrono::milliseconds;
@@ -55,7 +86,12 @@ std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS,
                    static_cast<int>(options.reconnect_backoff_max.count()));
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, options.own_connection ? 1 : 0);
-  return grpc::CreateCustomChannel(address, grpc::InsecureChannelCredentials(), arguments);
+  std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>> interceptors;
+  if (!options.api_key.empty()) {
+    interceptors.push_back(std::make_unique<ApiKeyInterceptors>(options.api_key));
+  }
+  return grpc::experimental::CreateCustomChannelWithInterceptors(
+      address, grpc::InsecureChannelCredentials(), arguments, std::move(interceptors));
 }
 
 // gRPC deadlines use wall time, so convert by way of the remaining time.

@@ -17,6 +17,7 @@ struct ChannelOptions {
   std::chrono::milliseconds reconnect_backoff_max{1'000};
   // Use a dedicated connection instead of the one shared by all channels to the address.
   bool own_connection = false;
+  std::string api_key = {};  // If not empty, sent with every call. Must be printable ASCII.
 };
 
 // Creates a grpc++ channel to HOST:PORT. It connects on first use and reconnects after failures.

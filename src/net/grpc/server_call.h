@@ -82,8 +82,8 @@ class CallHandler {
  public:
   virtual ~CallHandler() = default;
 
-  // Called first, and must at least start a Read. `call` stays valid for as long as the handler
-  // receives callbacks.
+  // Called first, and must start a Read or finish the call. `call` stays valid for as long as the
+  // handler receives callbacks.
   virtual void OnStart(ServerCall* call) = 0;
   // Called when a Read completes. `ok` is false if the client finished sending or the call was
   // aborted. `may_run_inline` is true if no other call is waiting for this thread, so the handler

@@ -47,9 +47,15 @@ class UnaryCall final : public CallHandler {
   // Replaces the default parsing of the request. An error finishes the call.
   using Parse = std::function<Status(UnaryCall*, std::string_view bytes, Request*)>;
 
-  // `serve` and `parse`, which may be empty, must outlive the call.
-  UnaryCall(const Serve* serve, const Parse* parse)
-      : serve_(*serve), parse_(*parse), arena_(OptionsWith(first_block_, sizeof(first_block_))) {}
+  // Runs before the request is read. An error finishes the call.
+  using Admit = std::function<Status(UnaryCall*, const CallHead&)>;
+
+  // The functions must outlive the call. `parse` and `admit` may be empty.
+  UnaryCall(const Serve* serve, const Parse* parse, const Admit* admit)
+      : serve_(*serve),
+        parse_(*parse),
+        admit_(*admit),
+        arena_(OptionsWith(first_block_, sizeof(first_block_))) {}
 
   const Request& request() const { return *request_; }
   // The response is created on first use.
@@ -61,6 +67,10 @@ class UnaryCall final : public CallHandler {
   }
   // True if no other call is waiting for this thread. See CallHandler::OnRead.
   bool may_run_inline() const { return may_run_inline_; }
+  // Call this before the method continues on another thread.
+  void ForbidRunningInline() { may_run_inline_ = false; }
+  // Holds the service's own state for this call.
+  std::shared_ptr<void>& context() { return context_; }
   Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
   // Set when the call is cancelled.
   const std::atomic<bool>& cancelled() const { return cancelled_; }
@@ -78,7 +88,8 @@ class UnaryCall final : public CallHandler {
 
   void OnStart(ServerCall* call) override {
     call_ = call;
-    call_->Read(&bytes_);
+    const Status admitted = admit_ ? admit_(this, call->head()) : OkStatus();
+    admitted.ok() ? call_->Read(&bytes_) : call_->Finish(ToGrpcStatus(admitted));
   }
 
   void OnRead(bool ok, bool may_run_inline) override {
@@ -107,6 +118,8 @@ class UnaryCall final : public CallHandler {
 
   const Serve& serve_;
   const Parse& parse_;
+  const Admit& admit_;
+  std::shared_ptr<void> context_;
   std::shared_ptr<MemoryCharge> request_memory_;
   ServerCall* call_ = nullptr;
   bool may_run_inline_ = false;
@@ -134,7 +147,7 @@ class StreamCall : public CallHandler {
   }
 
  protected:
-  // Called first. Must start a read.
+  // Called first. Must start a read or finish the call.
   virtual void OnBegin() = 0;
   // `ok` is false if the client finished sending or sent a malformed message.
   virtual void OnReadDone(bool ok) = 0;
@@ -155,6 +168,7 @@ class StreamCall : public CallHandler {
     call_->Write(std::move(bytes));
   }
   void Finish(const grpc::Status& status) { call_->Finish(status); }
+  const CallHead& head() const { return call_->head(); }
   Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
   // True if the last message read was malformed. Valid in OnReadDone and after the last read.
   bool malformed() const { return malformed_; }
@@ -190,10 +204,12 @@ class Service {
   }
   template <typename Request, typename Response>
   void AddUnary(std::string_view method, std::function<void(UnaryCall<Request, Response>*)> serve,
-                typename UnaryCall<Request, Response>::Parse parse = nullptr) {
-    AddMethod(method, [serve = std::move(serve), parse = std::move(parse)] {
-      return std::make_shared<UnaryCall<Request, Response>>(&serve, &parse);
-    });
+                typename UnaryCall<Request, Response>::Parse parse = nullptr,
+                typename UnaryCall<Request, Response>::Admit admit = nullptr) {
+    AddMethod(method,
+              [serve = std::move(serve), parse = std::move(parse), admit = std::move(admit)] {
+                return std::make_shared<UnaryCall<Request, Response>>(&serve, &parse, &admit);
+              });
   }
 
  private:

@@ -81,6 +81,7 @@ HttpConnection::HttpConnection(std::shared_ptr<HttpConnectionContext> context,
 
 void HttpConnection::Start(const Status& admission) {
   loop_->Add(shared_from_this());
+  peer_address_ = stream_->PeerAddress();
   timer_.emplace(loop_.get(), [this](TimePoint) { Shared(this)->OnTimeout(); });
   SetTimer(context_->options.handshake_timeout);
   stream_->Handshake(context_->options.tls.get(), "http/1.1", /*server_name=*/"",
@@ -207,7 +208,7 @@ void HttpConnection::ParseHeader() {
   if (error) return OnParseError(error);
   skipped_empty_line_ = false;
   received_at_ = context_->clock->Now();
-  if (!AcceptHeader()) return;
+  if (!AcceptHeader() || !Authenticate()) return;
   if (parser_->is_done()) return HandleRequest();
   state_ = State::kBody;
   body_timer_bytes_ = 0;
@@ -257,6 +258,25 @@ bool HttpConnection::AcceptHeader() {
         MakeError(Reason::kUnsupportedMediaType, "compressed request bodies are not supported"));
     return false;
   }
+  return true;
+}
+
+bool HttpConnection::Authenticate() {
+  if (context_->options.authenticate == nullptr) return true;
+  const auto& header = parser_->get();
+  StatusOr<std::shared_ptr<auth::Session>> session =
+      context_->options.authenticate({.method = ToStd(header.method_string()),
+                                      .target = ToStd(header.target()),
+                                      .api_key = ToStd(header["api-key"]),
+                                      .authorization = ToStd(header[http::field::authorization]),
+                                      .peer = peer_address_,
+                                      .has_body = !parser_->is_done()});
+  if (!session.ok()) {
+    is_head_ = header.method() == http::verb::head;
+    RejectRequest(session.status());
+    return false;
+  }
+  session_ = *std::move(session);
   return true;
 }
 
@@ -314,6 +334,7 @@ void HttpConnection::HandleRequest() {
       .origin = origin_,
       .body = std::move(message.body()),
       .received_at = received_at_,
+      .session = std::move(session_),
   };
   if (auto preflight = context_->options.cors.HandlePreflight(
           request, ToStd(message[http::field::access_control_request_method]),

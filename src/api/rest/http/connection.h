@@ -77,6 +77,8 @@ class HttpConnection final : public net::Connection {
   bool SkipEmptyLine();
   // Validates the header. If it is invalid, rejects the request and returns false.
   bool AcceptHeader();
+  // Returns false if the request was rejected.
+  bool Authenticate();
   void ParseBody();
   void HandleRequest();
   void OnParseError(ErrorCode error);
@@ -120,6 +122,8 @@ class HttpConnection final : public net::Connection {
   bool skipped_empty_line_ = false;
   bool is_head_ = false;
   std::string origin_;  // Origin header of the current request.
+  std::string peer_address_;
+  std::shared_ptr<auth::Session> session_;  // Of the request whose body is being read.
   TimePoint received_at_;
 
   std::string out_head_;

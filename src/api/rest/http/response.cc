@@ -122,6 +122,7 @@ HttpResponse MakeErrorResponse(const Status& status, double seconds, std::string
   response.body.append(",\"time\":");
   AppendJsonNumber(seconds, &response.body);
   response.body.push_back('}');
+  if (response.status == 401) response.headers.emplace_back("WWW-Authenticate", "Bearer");
   if (auto seconds_to_wait = RetryAfterSeconds(response.status, details)) {
     response.headers.emplace_back("Retry-After", *std::move(seconds_to_wait));
   }
@@ -137,6 +138,8 @@ std::string_view HttpStatusText(int status) {
       {200, "OK"},
       {204, "No Content"},
       {400, "Bad Request"},
+      {401, "Unauthorized"},
+      {403, "Forbidden"},
       {404, "Not Found"},
       {405, "Method Not Allowed"},
       {408, "Request Timeout"},

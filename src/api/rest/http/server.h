@@ -55,8 +55,12 @@ struct HttpServerOptions {
 
   CorsPolicy cors;
 
+  // Called on a server thread before the body is read. Must not block. An error becomes the
+  // response, after which the connection is closed. Otherwise, the request carries the result.
+  std::function<StatusOr<std::shared_ptr<auth::Session>>(const HttpHead&)> authenticate = nullptr;
+
   // Called on a server thread for each response that the server generates itself, without the
-  // handler or in place of the handler's response (204, 400, 408, 413, 417, 429, 431, 503).
+  // handler or in place of the handler's response (204, 400, 401, 408, 413, 417, 429, 431, 503).
   std::function<void(int status)> on_rejected = [](int) {};
 
   std::shared_ptr<net::TlsContext> tls = nullptr;  // Null means plaintext.

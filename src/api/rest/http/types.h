@@ -12,7 +12,21 @@
 
 #include "base/clock.h"
 
+namespace vectron::auth {
+class Session;
+}
+
 namespace vectron::api::rest {
+
+// The parts of a request that decide whether its body is read.
+struct HttpHead {
+  std::string_view method;
+  std::string_view target;
+  std::string_view api_key;        // The api-key header.
+  std::string_view authorization;  // The Authorization header.
+  std::string_view peer;           // The client's address.
+  bool has_body = false;
+};
 
 struct HttpRequest {
   std::string method;  // As sent, such as "GET".
@@ -21,7 +35,8 @@ struct HttpRequest {
   std::string session_token;  // The Vectron-Session header.
   std::string origin;         // The Origin header.
   std::string body;
-  TimePoint received_at;  // When the header was fully received.
+  TimePoint received_at;                             // When the header was fully received.
+  std::shared_ptr<auth::Session> session = nullptr;  // See HttpServerOptions::authenticate.
 };
 
 struct HttpResponse {

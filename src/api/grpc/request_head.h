@@ -1,0 +1,13 @@
+#pragma once
+
+#include "auth/access_control.h"
+#include "net/grpc/server_call.h"
+
+namespace vectron::api {
+
+// The result points into `head`.
+inline auth::RequestHead RequestHeadOf(const net::CallHead& head) {
+  return {head.api_key, head.authorization, head.method, head.peer_address};
+}
+
+}  // namespace vectron::api

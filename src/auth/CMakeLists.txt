@@ -1,0 +1,18 @@
+vectron_library(vectron_auth
+  SOURCES
+    access_control.cc
+    audit_log.cc
+    change_description.cc
+    jwt.cc
+    rate_limiter.cc
+    session.cc
+    tenant_scope.cc
+  DEPS vectron_gateway
+  PRIVATE_DEPS vectron_jwt OpenSSL::Crypto)
+
+vectron_test(auth_test
+  SOURCES
+    jwt_test.cc
+    rate_limiter_test.cc
+    tenant_scope_test.cc
+  DEPS vectron_auth OpenSSL::Crypto)

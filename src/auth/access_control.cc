@@ -1,0 +1,114 @@
+#include "auth/access_control.h"
+
+#include <absl/strings/ascii.h>
+#include <openssl/crypto.h>
+
+#include <algorithm>
+#include <utility>
+
+#include "auth/jwt.h"
+#include "auth/session.h"
+
+namespace vectron::auth {
+namespace {
+
+constexpr Reason kDenialReasons[] = {Reason::kUnauthenticated, Reason::kPermissionDenied,
+                                     Reason::kRateLimited};
+
+std::string HashIfSet(const std::string& key) { return key.empty() ? "" : HashApiKeySecret(key); }
+
+// Comparing digests in constant time reveals neither a key's prefix nor its length.
+bool IsSameHash(const std::string& presented, const std::string& configured) {
+  return presented.size() == configured.size() &&
+         CRYPTO_memcmp(presented.data(), configured.data(), presented.size()) == 0;
+}
+
+std::string_view CredentialOf(const RequestHead& head) {
+  if (!head.api_key.empty()) return head.api_key;
+  constexpr std::string_view kScheme = "bearer ";
+  if (absl::AsciiStrToLower(std::string(head.authorization.substr(0, kScheme.size()))) != kScheme) {
+    return {};
+  }
+  const size_t begin = head.authorization.find_first_not_of(' ', kScheme.size());
+  return begin == std::string_view::npos ? std::string_view() : head.authorization.substr(begin);
+}
+
+Status UnknownKey() { return MakeError(Reason::kUnauthenticated, "invalid API key"); }
+
+}  // namespace
+
+bool IsDenial(const Status& status) {
+  return !status.ok() &&
+         std::count(std::begin(kDenialReasons), std::end(kDenialReasons), ReasonOf(status)) > 0;
+}
+
+AccessControl::AccessControl(AccessControlOptions options)
+    : options_(std::move(options)),
+      api_key_hash_(HashIfSet(options_.api_key)),
+      read_only_hash_(HashIfSet(options_.read_only_api_key)) {
+  if (options_.metrics == nullptr) return;
+  denials_ = &prometheus::BuildCounter()
+                  .Name("vectron_access_denials_total")
+                  .Help("Requests rejected by authentication, authorization or a rate limit")
+                  .Register(*options_.metrics);
+  for (const Reason reason : kDenialReasons) {
+    denials_->Add({{"reason", std::string(ReasonName(reason))}});
+  }
+}
+
+StatusOr<std::shared_ptr<Session>> AccessControl::Authenticate(const RequestHead& head) {
+  Principal principal;
+  const Status status = Identify(CredentialOf(head), &principal);
+  if (status.ok()) return std::make_shared<Session>(this, std::move(principal), head);
+  if (IsDenial(status)) RecordDenial({principal.name, head.peer, head.operation, ""}, status);
+  return status;
+}
+
+Status AccessControl::Identify(std::string_view credential, Principal* principal) {
+  const auto grant = [principal](const char* name, Access access) {
+    principal->name = name;
+    principal->rights.global = access;
+    return OkStatus();
+  };
+  if (!requires_credentials()) return grant("anonymous", Access::kManage);
+  if (credential.empty()) {
+    return MakeError(Reason::kUnauthenticated,
+                     "the request needs an API key in the api-key header, or an API key or JWT "
+                     "in the header Authorization: Bearer");
+  }
+  const std::string hash = HashApiKeySecret(credential);
+  if (IsSameHash(hash, api_key_hash_)) return grant("api-key", Access::kManage);
+  if (IsSameHash(hash, read_only_hash_)) return grant("read-only-api-key", Access::kRead);
+  if (credential.starts_with("vk_")) return IdentifyNamedKey(hash, principal);
+  const bool is_jwt = std::count(credential.begin(), credential.end(), '.') == 2;
+  if (!is_jwt || options_.api_key.empty()) return UnknownKey();
+  VECTRON_ASSIGN_OR_RETURN(*principal,
+                           VerifyJwt(credential, options_.api_key, options_.clock->WallTimeMs()));
+  return OkStatus();
+}
+
+// The time of the lookup depends only on the hash, which tells an attacker nothing about a secret.
+Status AccessControl::IdentifyNamedKey(const std::string& hash, Principal* principal) {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, options_.gateway->KeyMap());
+  const auto found = map->api_keys.find(hash);
+  if (found == map->api_keys.end()) return UnknownKey();
+  const ApiKey& key = found->second;
+  principal->name = "key:" + key.name;
+  if (key.expires_at_ms != 0 && options_.clock->WallTimeMs() >= key.expires_at_ms) {
+    return MakeError(Reason::kUnauthenticated, "the API key has expired");
+  }
+  if (key.requests_per_minute_max != 0) {
+    VECTRON_RETURN_IF_ERROR(key_limits_.Admit(hash, key.requests_per_minute_max,
+                                              "the API key's rate limit", options_.clock->Now()));
+  }
+  principal->rights = key.rights;
+  return OkStatus();
+}
+
+void AccessControl::RecordDenial(const AuditLog::Event& event, const Status& status) {
+  const Reason reason = ReasonOf(status);
+  if (denials_ != nullptr) denials_->Add({{"reason", std::string(ReasonName(reason))}}).Increment();
+  if (options_.audit != nullptr) options_.audit->RecordDenial(event, status);
+}
+
+}  // namespace vectron::auth

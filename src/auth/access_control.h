@@ -1,0 +1,71 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "auth/audit_log.h"
+#include "auth/principal.h"
+#include "auth/rate_limiter.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/metrics.h"
+#include "gateway/gateway.h"
+
+namespace vectron::auth {
+
+class Session;
+
+struct AccessControlOptions {
+  // Not owned. Must outlive the AccessControl.
+  gateway::Gateway* gateway = nullptr;
+  const Clock* clock = nullptr;
+  MetricsRegistry* metrics = nullptr;  // May be null.
+  AuditLog* audit = nullptr;           // May be null.
+  // If both are empty, every request has manage access and credentials are ignored.
+  std::string api_key = {};
+  std::string read_only_api_key = {};
+};
+
+// What a front end knows about a request before it reads the body.
+struct RequestHead {
+  std::string_view api_key;        // The `api-key` header, which takes precedence.
+  std::string_view authorization;  // The `Authorization` header.
+  std::string_view operation;      // For the audit log: the route or the gRPC method.
+  std::string_view peer;           // For the audit log: the client's address.
+};
+
+// Whether the reason is UNAUTHENTICATED, PERMISSION_DENIED or RATE_LIMITED.
+bool IsDenial(const Status& status);
+
+// Authenticates client requests. Front ends have no other way to the gateway than the Session that
+// this returns, so none can forget to authorize a request (docs/adr/0062). Thread-safe. Must
+// outlive all gateway calls that its sessions have started.
+class AccessControl {
+ public:
+  explicit AccessControl(AccessControlOptions options);
+
+  // Identifies the sender of one request and counts it toward their rate limit. Does not block.
+  // Errors: UNAUTHENTICATED, RATE_LIMITED, and for a named key those of Gateway::KeyMap.
+  StatusOr<std::shared_ptr<Session>> Authenticate(const RequestHead& head);
+
+  bool requires_credentials() const { return !api_key_hash_.empty() || !read_only_hash_.empty(); }
+
+ private:
+  friend class Session;
+
+  // Sets `principal->name` as soon as it is known, even if the request is then rejected.
+  Status Identify(std::string_view credential, Principal* principal);
+  Status IdentifyNamedKey(const std::string& hash, Principal* principal);
+  // Counts and audits a denial.
+  void RecordDenial(const AuditLog::Event& event, const Status& status);
+
+  const AccessControlOptions options_;
+  const std::string api_key_hash_;  // Empty if the key is not configured.
+  const std::string read_only_hash_;
+  prometheus::Family<prometheus::Counter>* denials_ = nullptr;
+  RateLimiter key_limits_;
+  RateLimiter collection_limits_;
+};
+
+}  // namespace vectron::auth

@@ -1,0 +1,96 @@
+#include "auth/audit_log.h"
+
+#include <fcntl.h>
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+#include <simdjson.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cerrno>
+#include <system_error>
+#include <utility>
+
+#include "base/logging.h"
+#include "model/payload/json_writer.h"
+
+namespace vectron::auth {
+namespace {
+
+constexpr int kDenialsPerSecondMax = 100;
+constexpr size_t kAuditFieldBytesMax = 1'024;
+
+// Clients choose some of the fields, which may therefore be long and contain any byte.
+void WriteAuditField(std::string_view name, std::string_view value, JsonWriter* json) {
+  if (value.empty()) return;
+  std::string text(value.substr(0, kAuditFieldBytesMax));
+  if (!simdjson::validate_utf8(text.data(), text.size())) {
+    std::replace_if(
+        text.begin(), text.end(), [](char c) { return (c & 0x80) != 0; }, '?');
+  }
+  json->Key(name).Value(text);
+}
+
+}  // namespace
+
+StatusOr<std::unique_ptr<AuditLog>> AuditLog::Open(const std::string& path, const Clock* clock) {
+  std::FILE* file = nullptr;
+  if (!path.empty()) {
+    const int fd = ::open(path.c_str(), O_WRONLY | O_APPEND | O_CREAT | O_CLOEXEC, 0640);
+    if (fd >= 0) file = ::fdopen(fd, "a");
+    if (file == nullptr) {
+      const std::string cause = std::generic_category().message(errno);
+      if (fd >= 0) ::close(fd);
+      return InvalidArgument(fmt::format("cannot open the audit log {}: {}", path, cause));
+    }
+  }
+  return std::unique_ptr<AuditLog>(new AuditLog(file, clock));
+}
+
+AuditLog::~AuditLog() {
+  if (file_ != nullptr) std::fclose(file_);
+}
+
+void AuditLog::RecordDenial(const Event& event, const Status& cause) {
+  const TimePoint now = clock_.Now();
+  MutexLock lock(mutex_);
+  if (now >= second_ends_) {
+    second_ends_ = now + std::chrono::seconds(1);
+    denial_count_ = 0;
+  }
+  if (denial_count_ == kDenialsPerSecondMax) {
+    ++dropped_count_;
+    return;
+  }
+  ++denial_count_;
+  Write("denial", event, cause);
+}
+
+void AuditLog::RecordChange(const Event& event, const Status& outcome) {
+  MutexLock lock(mutex_);
+  Write("change", event, outcome);
+}
+
+void AuditLog::Write(std::string_view kind, const Event& event, const Status& status) {
+  const int64_t now_ms = clock_.WallTimeMs();
+  std::string line;
+  JsonWriter json(&line);
+  json.Begin('{').Key("time").Value(
+      fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z",
+                  fmt::gmtime(static_cast<std::time_t>(now_ms / 1000)), now_ms % 1000));
+  json.Key("event").Value(kind);
+  WriteAuditField("principal", event.principal, &json);
+  WriteAuditField("peer", event.peer, &json);
+  WriteAuditField("operation", event.operation, &json);
+  WriteAuditField("subject", event.subject, &json);
+  json.Key("outcome").Value(status.ok() ? std::string_view("OK") : ReasonName(ReasonOf(status)));
+  WriteAuditField("error", {status.message().data(), status.message().size()}, &json);
+  if (dropped_count_ > 0) json.Key("dropped_denials").Value(std::exchange(dropped_count_, 0));
+  json.End('}');
+  if (file_ == nullptr) return VECTRON_LOG_INFO("audit {}", line);
+  if (std::fprintf(file_, "%s\n", line.c_str()) < 0 || std::fflush(file_) != 0) {
+    VECTRON_LOG_ERROR("cannot write to the audit log: {}", line);
+  }
+}
+
+}  // namespace vectron::auth

@@ -1,0 +1,49 @@
+#pragma once
+
+#include <cstdint>
+#include <cstdio>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
+
+namespace vectron::auth {
+
+// Records denials and administrative changes, one JSON object per line. Anybody can cause a denial,
+// so their rate is bounded, and the next record counts those that were dropped. Thread-safe.
+class AuditLog {
+ public:
+  struct Event {
+    std::string_view principal;  // Empty if the request was not authenticated.
+    std::string_view peer;
+    std::string_view operation;
+    std::string_view subject;  // What the operation applies to. May be empty.
+  };
+
+  // Appends to the file at `path`, or to the server's log if `path` is empty. Returns
+  // INVALID_ARGUMENT if the file cannot be opened. `clock` must outlive the log.
+  static StatusOr<std::unique_ptr<AuditLog>> Open(const std::string& path, const Clock* clock);
+  ~AuditLog();
+
+  void RecordDenial(const Event& event, const Status& cause);
+  void RecordChange(const Event& event, const Status& outcome);
+
+ private:
+  AuditLog(std::FILE* file, const Clock* clock) : file_(file), clock_(*clock) {}
+
+  void Write(std::string_view kind, const Event& event, const Status& status)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+
+  std::FILE* const file_;  // Null selects the server's log.
+  const Clock& clock_;
+
+  Mutex mutex_;
+  TimePoint second_ends_ ABSL_GUARDED_BY(mutex_);
+  int denial_count_ ABSL_GUARDED_BY(mutex_) = 0;  // In the current second.
+  uint64_t dropped_count_ ABSL_GUARDED_BY(mutex_) = 0;
+};
+
+}  // namespace vectron::auth

@@ -1,0 +1,12 @@
+#pragma once
+
+#include <string>
+
+#include "cluster/placement_api.h"
+
+namespace vectron::auth {
+
+// Describes a change for the audit log, such as "drain node 3". Contains no secret and no hash.
+std::string DescribeChange(const cluster::ClusterChange& change);
+
+}  // namespace vectron::auth

@@ -1,0 +1,182 @@
+#include "auth/jwt.h"
+
+#include <fmt/format.h>
+#include <jwt.h>
+#include <simdjson.h>
+
+#include <cstdlib>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/check.h"
+#include "model/payload/filter.h"
+
+namespace vectron::auth {
+namespace {
+
+using Claim = simdjson::dom::element;
+
+// Returns the claims as JSON text if the signature is valid.
+StatusOr<std::string> DecodeJwt(std::string_view token, std::string_view secret) {
+  jwt_t* decoded = nullptr;
+  const int error = jwt_decode(&decoded, std::string(token).c_str(),
+                               reinterpret_cast<const unsigned char*>(secret.data()),
+                               static_cast<int>(secret.size()));
+  const std::unique_ptr<jwt_t, decltype(&jwt_free)> jwt(decoded, &jwt_free);
+  // The token names its own algorithm, so an attacker chooses it.
+  if (error != 0 || jwt_get_alg(jwt.get()) != JWT_ALG_HS256) {
+    return InvalidArgument("it is not signed with the API key and HS256");
+  }
+  const std::unique_ptr<char, decltype(&std::free)> claims(jwt_get_grants_json(jwt.get(), nullptr),
+                                                           &std::free);
+  if (claims == nullptr) return InvalidArgument("it has no claims");
+  return std::string(claims.get());
+}
+
+// Returns false if the member is absent or null.
+bool FindClaim(simdjson::dom::object claims, std::string_view name, Claim* claim) {
+  return claims.at_key(name).get(*claim) == simdjson::SUCCESS && !claim->is_null();
+}
+
+Status CheckValidityPeriod(simdjson::dom::object claims, int64_t now_ms) {
+  const double now_s = static_cast<double>(now_ms) / 1000;
+  Claim claim;
+  double time_s = 0;
+  if (FindClaim(claims, "exp", &claim)) {
+    if (claim.get(time_s) != simdjson::SUCCESS) return InvalidArgument("'exp' is not a number");
+    if (now_s >= time_s) return InvalidArgument("it has expired");
+  }
+  if (FindClaim(claims, "nbf", &claim)) {
+    if (claim.get(time_s) != simdjson::SUCCESS) return InvalidArgument("'nbf' is not a number");
+    if (now_s < time_s) return InvalidArgument("it is not valid yet");
+  }
+  return OkStatus();
+}
+
+Status ReadCollectionAccess(Claim entry, Principal* principal) {
+  simdjson::dom::object members;
+  std::string_view name;
+  std::string_view level;
+  if (entry.get(members) != simdjson::SUCCESS ||
+      members["collection"].get(name) != simdjson::SUCCESS ||
+      members["access"].get(level) != simdjson::SUCCESS ||
+      (level != "r" && level != "rw" && level != "prw")) {
+    return InvalidArgument(
+        "each entry of 'access' needs a 'collection' and an 'access' of r, rw or prw");
+  }
+  // Ignoring a restriction, such as Qdrant's former 'payload', would grant more than was intended.
+  for (const auto [key, value] : members) {
+    if (key == "collection" || key == "access" || value.is_null()) continue;
+    return InvalidArgument(fmt::format("'{}' is not supported in an entry of 'access'", key));
+  }
+  const Access access = level == "r" ? Access::kRead : Access::kWrite;
+  if (!principal->rights.collections.emplace(name, access).second) {
+    return InvalidArgument(fmt::format("'access' lists the collection '{}' twice", name));
+  }
+  if (level == "rw") principal->indexable.emplace(name);
+  return OkStatus();
+}
+
+Status ReadAccess(Claim claim, Principal* principal) {
+  if (std::string_view level; claim.get(level) == simdjson::SUCCESS) {
+    if (level == "r" || level == "m") {
+      principal->rights.global = level == "r" ? Access::kRead : Access::kManage;
+      return OkStatus();
+    }
+  }
+  simdjson::dom::array entries;
+  if (claim.get(entries) != simdjson::SUCCESS) {
+    return InvalidArgument("'access' must be r, m or a list of collections");
+  }
+  for (const Claim entry : entries) VECTRON_RETURN_IF_ERROR(ReadCollectionAccess(entry, principal));
+  return OkStatus();
+}
+
+// Reads {"key": ..., "value": ...}.
+StatusOr<std::pair<std::string, FilterValue>> ReadKeyAndValue(Claim pair) {
+  std::string_view key;
+  Claim value;
+  if (pair["key"].get(key) == simdjson::SUCCESS && pair["value"].get(value) == simdjson::SUCCESS) {
+    const auto with = [key](FilterValue read) { return std::pair(std::string(key), read); };
+    if (std::string_view text; value.get(text) == simdjson::SUCCESS) return with(std::string(text));
+    if (int64_t number = 0; value.get(number) == simdjson::SUCCESS) return with(number);
+    if (bool flag = false; value.get(flag) == simdjson::SUCCESS) return with(flag);
+  }
+  return InvalidArgument("expected a 'key' and a string, integer or boolean 'value'");
+}
+
+StatusOr<Principal::Witness> ReadWitness(Claim claim) {
+  std::string_view collection;
+  simdjson::dom::array matches;
+  if (claim["collection"].get(collection) != simdjson::SUCCESS ||
+      claim["matches"].get(matches) != simdjson::SUCCESS) {
+    return InvalidArgument("expected a 'collection' and a list of 'matches'");
+  }
+  std::vector<FilterRef> conditions;
+  for (const Claim match : matches) {
+    VECTRON_ASSIGN_OR_RETURN(const auto pair, ReadKeyAndValue(match));
+    conditions.push_back(WithValueIn(pair.first, {pair.second}));
+  }
+  Principal::Witness witness{std::string(collection), AllOf(conditions)};
+  VECTRON_RETURN_IF_ERROR(CompileFilter(witness.filter).status());
+  return witness;
+}
+
+Status ReadTenant(Claim claim, Principal* principal) {
+  VECTRON_ASSIGN_OR_RETURN(const auto pair, ReadKeyAndValue(claim));
+  TenantBinding& tenant = principal->rights.tenant.emplace();
+  tenant.field = pair.first;
+  if (const auto* text = std::get_if<std::string>(&pair.second)) tenant.value = *text;
+  if (const auto* number = std::get_if<int64_t>(&pair.second)) tenant.value = *number;
+  principal->indexable.clear();
+  // The rules are those of a named key. A boolean leaves the value empty, which they reject.
+  return ValidateApiKey({.name = "jwt",
+                         .secret_hash = std::string(kApiKeyHashBytes, '\0'),
+                         .rights = principal->rights});
+}
+
+StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret, int64_t now_ms) {
+  VECTRON_ASSIGN_OR_RETURN(const std::string text, DecodeJwt(token, secret));
+  simdjson::dom::parser parser;
+  simdjson::dom::object claims;
+  if (parser.parse(text).get(claims) != simdjson::SUCCESS) {
+    return InvalidArgument("its claims are not a JSON object");
+  }
+  VECTRON_RETURN_IF_ERROR(CheckValidityPeriod(claims, now_ms));
+  Principal principal{.name = "jwt"};
+  std::string_view subject;
+  if (claims["subject"].get(subject) == simdjson::SUCCESS ||
+      claims["sub"].get(subject) == simdjson::SUCCESS) {
+    principal.name = fmt::format("jwt:{}", subject);
+  }
+  Claim claim;
+  if (claims["access"].get(claim) == simdjson::SUCCESS) {
+    VECTRON_RETURN_IF_ERROR(ReadAccess(claim, &principal));
+  } else {
+    principal.rights.global = Access::kManage;  // As in Qdrant.
+  }
+  if (FindClaim(claims, "value_exists", &claim)) {
+    StatusOr<Principal::Witness> witness = ReadWitness(claim);
+    if (!witness.ok()) return Annotate(witness.status(), "value_exists");
+    principal.witness = *std::move(witness);
+  }
+  // A null tenant is an error, because it is more likely a bug in the issuer than its intent.
+  if (claims["tenant"].get(claim) == simdjson::SUCCESS) {
+    VECTRON_RETURN_IF_ERROR(Annotate(ReadTenant(claim, &principal), "tenant"));
+  }
+  return principal;
+}
+
+}  // namespace
+
+StatusOr<Principal> VerifyJwt(std::string_view token, std::string_view secret, int64_t now_ms) {
+  VECTRON_CHECK(!secret.empty());  // Without a key, the library skips the signature.
+  StatusOr<Principal> principal = ReadJwt(token, secret, now_ms);
+  if (principal.ok()) return principal;
+  return MakeError(Reason::kUnauthenticated,
+                   fmt::format("invalid JWT: {}", std::string(principal.status().message())));
+}
+
+}  // namespace vectron::auth

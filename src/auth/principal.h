@@ -1,0 +1,39 @@
+#pragma once
+
+#include <algorithm>
+#include <optional>
+#include <set>
+#include <string>
+
+#include "model/api_key.h"
+#include "model/payload/filter_ref.h"
+
+namespace vectron::auth {
+
+// Who sent a request, and what they may do. The default value may do nothing.
+struct Principal {
+  std::string name;  // For the audit log. Never a secret.
+  Rights rights = {};
+  // Collections whose payload indexes may be changed without manage access.
+  std::set<std::string> indexable = {};
+  // If set, the credential is valid only while a point in `collection` matches `filter`.
+  struct Witness {
+    std::string collection;
+    FilterRef filter;
+  };
+  std::optional<Witness> witness = std::nullopt;
+
+  // `collection` is a collection's own name. An alias grants nothing.
+  Access AccessTo(const std::string& collection) const {
+    const auto found = rights.collections.find(collection);
+    return found == rights.collections.end() ? rights.global
+                                             : std::max(rights.global, found->second);
+  }
+  Access HighestAccess() const {
+    Access highest = rights.global;
+    for (const auto& [collection, access] : rights.collections) highest = std::max(highest, access);
+    return highest;
+  }
+};
+
+}  // namespace vectron::auth

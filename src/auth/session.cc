@@ -1,0 +1,459 @@
+#include "auth/session.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <utility>
+#include <variant>
+
+#include "auth/change_description.h"
+#include "gateway/batch_write.h"
+#include "gateway/catalog_snapshot.h"
+#include "gateway/merge.h"
+#include "gateway/partial_write.h"
+#include "gateway/strict_mode.h"
+#include "model/validation.h"
+
+namespace vectron::auth {
+
+using gateway::RequestOptions;
+
+namespace {
+
+Status Unconfirmed() {
+  return MakeError(Reason::kUnauthenticated, "invalid JWT: no point matches 'value_exists'");
+}
+
+// Returns how many points a write that takes a condition must change, or 0 if it may skip some.
+size_t RequiredChangeCount(const WriteOp& op) {
+  const auto* upsert = std::get_if<UpsertPoints>(&op);
+  const auto* update = std::get_if<UpdateVectors>(&op);
+  const bool is_unconditional =
+      upsert != nullptr ? upsert->mode == UpdateMode::kUpsert && upsert->condition.empty()
+                        : update != nullptr && update->condition.empty();
+  return is_unconditional ? gateway::DeduplicateIds(gateway::IdsOf(op)).size() : 0;
+}
+
+// A shard skips the points that fail the tenant's condition. The client must not take that for
+// success.
+Callback<gateway::WriteReport> ReportingForeignIds(size_t required_count,
+                                                   Callback<gateway::WriteReport> done) {
+  return [required_count, done = std::move(done)](StatusOr<gateway::WriteReport> report) mutable {
+    if (!report.ok() || !report->status.ok() || report->changed_count >= required_count) {
+      return done(std::move(report));
+    }
+    const Status denial =
+        MakeError(Reason::kPermissionDenied,
+                  fmt::format("{} of the ids are in use by points that are not this tenant's",
+                              required_count - report->changed_count));
+    if (report->changed_count == 0) return done(denial);
+    report->status =
+        gateway::PartialWriteError(denial, "the other points were written", report->changed_count);
+    done(std::move(report));
+  };
+}
+
+}  // namespace
+
+Session::Session(AccessControl* control, Principal principal, const RequestHead& head)
+    : control_(*control),
+      gateway_(*control->options_.gateway),
+      principal_(std::move(principal)),
+      is_confirmed_(!principal_.witness.has_value()) {
+  if (principal_.rights.tenant.has_value()) tenant_.emplace(*principal_.rights.tenant);
+  if (control_.options_.audit == nullptr) return;
+  operation_ = head.operation;
+  peer_ = head.peer;
+}
+
+void Session::Confirm(Deadline deadline, absl::AnyInvocable<void(Status)> done) {
+  if (is_confirmed()) return done(OkStatus());
+  // The origin exempts the read from strict mode.
+  gateway_.Scroll(
+      principal_.witness->collection, {.limit = 1, .filter = principal_.witness->filter}, {},
+      {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
+      [self = shared_from_this(),
+       done = std::move(done)](const StatusOr<gateway::RecordsReport>& page) mutable {
+        Status status = page.status();
+        if (page.ok() ? page->records.empty() : ReasonOf(status) == Reason::kCollectionNotFound) {
+          status = Unconfirmed();
+        }
+        self->is_confirmed_ = status.ok();
+        self->RecordDenial("", status);
+        done(std::move(status));
+      });
+}
+
+// Rules ---------------------------------------------------------------------
+
+Status Session::CheckGlobal(Access access) const {
+  if (!is_confirmed()) return Unconfirmed();
+  if (principal_.rights.global >= access && !tenant_.has_value()) return OkStatus();
+  return MakeError(Reason::kPermissionDenied,
+                   fmt::format("the operation needs global {} access", AccessName(access)));
+}
+
+Status Session::Check(Access access, const std::string& collection, const std::string& name) const {
+  if (!is_confirmed()) return Unconfirmed();
+  if (principal_.AccessTo(collection) >= access) return OkStatus();
+  return MakeError(
+      Reason::kPermissionDenied,
+      fmt::format("the operation needs {} access to collection '{}'", AccessName(access), name));
+}
+
+Status Session::CheckChange(const cluster::ClusterChange& change) const {
+  const auto manage = [this](const std::string& name) {
+    return Check(Access::kManage, name, name);
+  };
+  if (const auto* index = std::get_if<cluster::SetPayloadIndex>(&change)) {
+    const bool is_granted = is_confirmed() && principal_.indexable.contains(index->collection);
+    return is_granted ? OkStatus() : manage(index->collection);
+  }
+  if (const auto* settings = std::get_if<cluster::ChangeSettings>(&change)) {
+    VECTRON_RETURN_IF_ERROR(manage(settings->from.config.name));
+    return manage(settings->to.config.name);
+  }
+  return CheckGlobal(Access::kManage);
+}
+
+// A missing collection is judged by its name, so a denial does not reveal whether it exists.
+Status Session::Guard::Admit(const std::string& name, const cluster::CollectionInfo* info) {
+  VECTRON_RETURN_IF_ERROR(
+      session_.Check(access_, info != nullptr ? info->config.name : name, name));
+  return info != nullptr ? session_.Throttle(access_, *info) : OkStatus();
+}
+
+Status Session::Throttle(Access access, const cluster::CollectionInfo& info) {
+  if (info.attributes.strict_mode.empty()) return OkStatus();
+  MutexLock lock(mutex_);
+  if (std::count(throttled_.begin(), throttled_.end(), info.id) > 0) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const gateway::StrictMode mode,
+                           gateway::ParseStrictMode(info.attributes.strict_mode));
+  const std::optional<uint64_t>& limit =
+      access == Access::kRead ? mode.read_rate_limit : mode.write_rate_limit;
+  if (mode.enabled.value_or(false) && limit.has_value()) {
+    VECTRON_RETURN_IF_ERROR(control_.collection_limits_.Admit(
+        fmt::format("{} {}", AccessName(access), info.id.value()), *limit,
+        fmt::format("the collection's {} rate limit", AccessName(access)),
+        control_.options_.clock->Now()));
+  }
+  throttled_.push_back(info.id);
+  return OkStatus();
+}
+
+Status Session::RequireGlobal(Access access) {
+  Status status = CheckGlobal(access);
+  RecordDenial("", status);
+  return status;
+}
+
+template <typename T>
+void Session::Protect(Access access, const std::string& collection, RequestOptions* options,
+                      Callback<T>* done) {
+  // The reads that select the points of a write are part of that write.
+  const bool is_write =
+      access == Access::kWrite || options->origin == RequestOptions::Origin::kFilteredWrite;
+  options->guard = {shared_from_this(), is_write ? &write_guard_ : &read_guard_};
+  if (tenant_.has_value()) options->stages = this;
+  *done = AuditingDenial(collection, std::move(*done));
+}
+
+FilterRef Session::Restrict(FilterRef filter) const {
+  return tenant_.has_value() ? tenant_->Restrict(std::move(filter)) : std::move(filter);
+}
+
+// Auditing ------------------------------------------------------------------
+
+bool Session::RecordDenial(std::string_view subject, const Status& status) {
+  if (!IsDenial(status)) return false;
+  if (!was_denied_.exchange(true)) {
+    control_.RecordDenial({principal_.name, peer_, operation_, subject}, status);
+  }
+  return true;
+}
+
+void Session::RecordChange(std::string_view subject, const Status& outcome) {
+  if (RecordDenial(subject, outcome) || control_.options_.audit == nullptr) return;
+  control_.options_.audit->RecordChange({principal_.name, peer_, operation_, subject}, outcome);
+}
+
+template <typename T>
+Callback<T> Session::AuditingDenial(std::string subject, Callback<T> done) {
+  return [self = shared_from_this(), subject = std::move(subject),
+          done = std::move(done)](StatusOr<T> result) mutable {
+    self->RecordDenial(subject, result.status());
+    if constexpr (requires { result->status; }) {
+      if (result.ok()) self->RecordDenial(subject, result->status);
+    }
+    done(std::move(result));
+  };
+}
+
+template <typename T>
+Callback<T> Session::AuditingChange(std::string subject, Callback<T> done) {
+  return [self = shared_from_this(), subject = std::move(subject),
+          done = std::move(done)](StatusOr<T> result) mutable {
+    self->RecordChange(subject, result.status());
+    done(std::move(result));
+  };
+}
+
+// Collections ---------------------------------------------------------------
+
+void Session::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                               Callback<cluster::CollectionInfo> done) {
+  const std::string name = settings.config.name;
+  done = AuditingChange("create collection " + name, std::move(done));
+  if (Status status = Check(Access::kManage, name, name); !status.ok()) return done(status);
+  gateway_.CreateCollection(std::move(settings), deadline, std::move(done));
+}
+
+void Session::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
+  done = AuditingChange("drop collection " + name, std::move(done));
+  if (Status status = Check(Access::kManage, name, name); !status.ok()) return done(status);
+  gateway_.DropCollection(std::move(name), deadline, std::move(done));
+}
+
+void Session::ListCollections(Deadline deadline,
+                              Callback<std::vector<cluster::CollectionInfo>> done) {
+  if (!is_confirmed()) return done(Unconfirmed());
+  gateway_.ListCollections(
+      deadline, [self = shared_from_this(), done = std::move(done)](
+                    StatusOr<std::vector<cluster::CollectionInfo>> infos) mutable {
+        if (infos.ok()) {
+          std::erase_if(*infos, [&self](const cluster::CollectionInfo& info) {
+            return self->principal_.AccessTo(info.config.name) == Access::kNone;
+          });
+        }
+        done(std::move(infos));
+      });
+}
+
+void Session::GetCollection(std::string name, Deadline deadline,
+                            Callback<gateway::CollectionReport> done) {
+  auto authorize = [self = shared_from_this(), name, deadline,
+                    done = AuditingDenial(name, std::move(done))](
+                       StatusOr<gateway::CollectionReport> report) mutable {
+    if (report.ok() || ReasonOf(report.status()) == Reason::kCollectionNotFound) {
+      const Status status =
+          self->Check(Access::kRead, report.ok() ? report->info.config.name : name, name);
+      if (!status.ok()) return done(status);
+    }
+    if (!report.ok() || !self->tenant_.has_value()) return done(std::move(report));
+    self->CountOwnPoints(*std::move(report), deadline, std::move(done));
+  };
+  gateway_.GetCollection(std::move(name), deadline, std::move(authorize));
+}
+
+// Replaces the statistics, which cover all tenants.
+void Session::CountOwnPoints(gateway::CollectionReport report, Deadline deadline,
+                             Callback<gateway::CollectionReport> done) {
+  std::string name = report.info.config.name;
+  RequestOptions options{
+      .deadline = deadline, .origin = RequestOptions::Origin::kQuery, .catalog = report.catalog};
+  Count(std::move(name), {}, std::move(options),
+        [report = std::move(report),
+         done = std::move(done)](const StatusOr<gateway::CountReport>& own) mutable {
+          if (!own.ok()) return done(own.status());
+          report.stats = {.point_count = own->count};
+          done(std::move(report));
+        });
+}
+
+void Session::FindCollection(std::string name, RequestOptions options,
+                             Callback<cluster::CollectionInfo> done) {
+  Protect(Access::kRead, name, &options, &done);
+  gateway_.FindCollection(std::move(name), std::move(options), std::move(done));
+}
+
+// Writes --------------------------------------------------------------------
+
+void Session::Write(std::string collection, WriteOp op, RequestOptions options,
+                    Callback<gateway::WriteReport> done) {
+  Protect(Access::kWrite, collection, &options, &done);
+  // The guard would deny this too, but only after asking placement what the name means.
+  if (principal_.HighestAccess() < Access::kWrite) {
+    return done(Check(Access::kWrite, collection, collection));
+  }
+  if (tenant_.has_value()) {
+    return WriteAsTenant(std::move(collection), std::move(op), std::move(options), std::move(done));
+  }
+  gateway_.Write(std::move(collection), std::move(op), std::move(options), std::move(done));
+}
+
+void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions options,
+                            Callback<gateway::WriteReport> done) {
+  const size_t required_count = RequiredChangeCount(op);
+  if (Status status = tenant_->Confine(&op); !status.ok()) return done(status);
+  const bool has_condition =
+      std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
+  // With versions, this is a page of a write by filter. Its ids come from this session's Scroll,
+  // and the shards skip the points that have changed since.
+  if (!has_condition && options.versions == nullptr) {
+    const std::vector<PointId> ids = gateway::IdsOf(op);
+    if (!ids.empty()) {
+      return WriteOwnPoints(std::move(collection), std::move(op), ids, std::move(options),
+                            std::move(done));
+    }
+  }
+  gateway_.Write(std::move(collection), std::move(op), std::move(options),
+                 ReportingForeignIds(required_count, std::move(done)));
+}
+
+// Runs a write by id as a write by filter. Other tenants' points behave like missing ones: a delete
+// ignores them, and the other operations fail.
+void Session::WriteOwnPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
+                             RequestOptions options, Callback<gateway::WriteReport> done) {
+  if (options.write_session.session != 0) {
+    return done(InvalidArgument(
+        "a tenant credential can use a write session only to upsert points or update vectors"));
+  }
+  options.origin = RequestOptions::Origin::kFilteredWrite;
+  gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);
+  auto write = [self = shared_from_this(), collection, op = std::move(op), ids, options,
+                done = std::move(done)](const StatusOr<gateway::RecordsReport>& own) mutable {
+    if (!own.ok()) return done(own.status());
+    std::vector<PointId> found;
+    for (const Record& record : own->records) found.push_back(record.id);
+    std::sort(found.begin(), found.end());
+    for (const PointId& id : ids) {
+      if (std::holds_alternative<DeletePoints>(op)) break;
+      if (!std::binary_search(found.begin(), found.end(), id)) return done(PointNotFound(id));
+    }
+    if (found.empty()) return done(gateway::WriteReport{.token = own->token});
+    gateway::RunWrite(self.get(), std::move(collection), {std::move(op), WithIds(found)},
+                      std::move(options), std::move(done));
+  };
+  Get(std::move(collection), ids, {}, std::move(options), std::move(write));
+}
+
+// Reads ---------------------------------------------------------------------
+
+void Session::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
+                     RequestOptions options, Callback<gateway::SearchReport> done) {
+  Protect(Access::kRead, collection, &options, &done);
+  for (SearchQuery& query : queries) query.filter = Restrict(std::move(query.filter));
+  gateway_.Search(std::move(collection), std::move(queries), std::move(select), std::move(options),
+                  std::move(done));
+}
+
+void Session::Get(std::string collection, std::vector<PointId> ids, Select select,
+                  RequestOptions options, Callback<gateway::RecordsReport> done) {
+  Protect(Access::kRead, collection, &options, &done);
+  if (tenant_.has_value()) {
+    done = [self = shared_from_this(), select,
+            done = std::move(done)](StatusOr<gateway::RecordsReport> report) mutable {
+      const Status status =
+          report.ok() ? self->tenant_->DropForeign(select, &report->records) : report.status();
+      status.ok() ? done(std::move(report)) : done(status);
+    };
+    select = tenant_->Widen(std::move(select));
+  }
+  gateway_.Get(std::move(collection), std::move(ids), std::move(select), std::move(options),
+               std::move(done));
+}
+
+void Session::Scroll(std::string collection, ScrollQuery query, Select select,
+                     RequestOptions options, Callback<gateway::RecordsReport> done) {
+  Protect(Access::kRead, collection, &options, &done);
+  if (tenant_.has_value() && !query.id_set.empty()) return done(IdSetsAreShared());
+  query.filter = Restrict(std::move(query.filter));
+  gateway_.Scroll(std::move(collection), std::move(query), std::move(select), std::move(options),
+                  std::move(done));
+}
+
+void Session::Count(std::string collection, FilterRef filter, RequestOptions options,
+                    Callback<gateway::CountReport> done) {
+  Protect(Access::kRead, collection, &options, &done);
+  gateway_.Count(std::move(collection), Restrict(std::move(filter)), std::move(options),
+                 std::move(done));
+}
+
+void Session::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
+                        Callback<gateway::AggregationReport> done) {
+  Protect(Access::kRead, collection, &options, &done);
+  if (tenant_.has_value() && std::holds_alternative<IdSetAggregation>(query.spec)) {
+    return done(IdSetsAreShared());
+  }
+  query.filter = Restrict(std::move(query.filter));
+  gateway_.Aggregate(std::move(collection), std::move(query), std::move(options), std::move(done));
+}
+
+// A query reads only through the five methods above and FindCollection. For a tenant, Protect makes
+// the gateway call them on this session, so the next three need no rewriting.
+
+void Session::Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
+                    RequestOptions options, Callback<gateway::SearchReport> done) {
+  Protect(Access::kRead, collection, &options, &done);
+  gateway_.Query(std::move(collection), std::move(queries), std::move(select), std::move(options),
+                 std::move(done));
+}
+
+void Session::QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
+                          RequestOptions options, Callback<gateway::GroupsReport> done) {
+  Protect(Access::kRead, collection, &options, &done);
+  gateway_.QueryGroups(std::move(collection), std::move(query), std::move(select),
+                       std::move(options), std::move(done));
+}
+
+void Session::QueryMatrix(std::string collection, gateway::MatrixQuery query,
+                          RequestOptions options, Callback<gateway::Matrix> done) {
+  Protect(Access::kRead, collection, &options, &done);
+  gateway_.QueryMatrix(std::move(collection), std::move(query), std::move(options),
+                       std::move(done));
+}
+
+// Cluster administration ----------------------------------------------------
+
+void Session::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
+  if (Status status = RequireGlobal(Access::kRead); !status.ok()) return done(status);
+  gateway_.ClusterStatus(deadline, std::move(done));
+}
+
+void Session::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
+                            Callback<uint64_t> done) {
+  const auto* index = std::get_if<cluster::SetPayloadIndex>(&change);
+  if (index == nullptr || CheckGlobal(Access::kManage).ok()) {
+    return SubmitChange(std::move(change), deadline, std::move(done));
+  }
+  // This is the only change that accepts an alias.
+  FindCollection(index->collection, {.deadline = deadline},
+                 [self = shared_from_this(), index = *index, deadline,
+                  done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
+                   if (!info.ok()) return done(info.status());
+                   index.collection = info->config.name;
+                   self->SubmitChange(std::move(index), deadline, std::move(done));
+                 });
+}
+
+void Session::SubmitChange(cluster::ClusterChange change, Deadline deadline,
+                           Callback<uint64_t> done) {
+  done = AuditingChange(DescribeChange(change), std::move(done));
+  if (Status status = CheckChange(change); !status.ok()) return done(status);
+  gateway_.ChangeCluster(std::move(change), deadline, std::move(done));
+}
+
+void Session::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
+                          Callback<gateway::VerifyReport> done) {
+  if (Status status = RequireGlobal(Access::kManage); !status.ok()) return done(status);
+  gateway_.VerifyShard(std::move(collection), shard, std::move(options), std::move(done));
+}
+
+void Session::CompactShard(std::string collection, ShardId shard, RequestOptions options,
+                           Callback<gateway::CompactReport> done) {
+  done = AuditingChange(fmt::format("compact shard {} of {}", shard.value(), collection),
+                        std::move(done));
+  if (Status status = CheckGlobal(Access::kManage); !status.ok()) return done(status);
+  gateway_.CompactShard(std::move(collection), shard, std::move(options), std::move(done));
+}
+
+void Session::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) {
+  if (Status status = RequireGlobal(Access::kManage); !status.ok()) return done(status);
+  gateway_.ListApiKeys(deadline, std::move(done));
+}
+
+StatusOr<cluster::ClusterMapPtr> Session::KeyMap() const {
+  return MakeError(Reason::kPermissionDenied, "requests cannot read the hashes of API keys");
+}
+
+}  // namespace vectron::auth

@@ -1,0 +1,135 @@
+#pragma once
+
+#include <absl/functional/any_invocable.h>
+
+#include <atomic>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "auth/access_control.h"
+#include "auth/principal.h"
+#include "auth/tenant_scope.h"
+#include "base/mutex.h"
+#include "gateway/gateway.h"
+
+namespace vectron::auth {
+
+// The gateway as one authenticated request sees it. All authorization rules are here. A call that
+// the principal may not make fails with PERMISSION_DENIED, and one that exceeds a collection's rate
+// limit with RATE_LIMITED. Listings and a tenant's reads omit what the principal may not see.
+//
+// Thread-safe. Pending calls keep the session alive.
+class Session final : public gateway::Gateway, public std::enable_shared_from_this<Session> {
+ public:
+  // Use AccessControl::Authenticate.
+  Session(AccessControl* control, Principal principal, const RequestHead& head);
+
+  // Completes the authentication of a JWT with `value_exists`, which needs a read. Until that has
+  // succeeded, everything is denied. For other credentials, calls `done` at once.
+  void Confirm(Deadline deadline, absl::AnyInvocable<void(Status)> done);
+  bool is_confirmed() const { return is_confirmed_.load(); }
+
+  // For operations that concern the whole cluster and bypass the gateway. A tenant has no such
+  // access. Audits a denial.
+  Status RequireGlobal(Access access);
+  // Audits an administrative change that bypassed the gateway.
+  void RecordChange(std::string_view subject, const Status& outcome);
+
+  void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                        Callback<cluster::CollectionInfo> done) override;
+  void DropCollection(std::string name, Deadline deadline, Callback<bool> done) override;
+  void ListCollections(Deadline deadline,
+                       Callback<std::vector<cluster::CollectionInfo>> done) override;
+  void GetCollection(std::string name, Deadline deadline,
+                     Callback<gateway::CollectionReport> done) override;
+  void FindCollection(std::string name, gateway::RequestOptions options,
+                      Callback<cluster::CollectionInfo> done) override;
+  void Write(std::string collection, WriteOp op, gateway::RequestOptions options,
+             Callback<gateway::WriteReport> done) override;
+  void Search(std::string collection, std::vector<SearchQuery> queries, Select select,
+              gateway::RequestOptions options, Callback<gateway::SearchReport> done) override;
+  void Get(std::string collection, std::vector<PointId> ids, Select select,
+           gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
+  void Scroll(std::string collection, ScrollQuery query, Select select,
+              gateway::RequestOptions options, Callback<gateway::RecordsReport> done) override;
+  void Count(std::string collection, FilterRef filter, gateway::RequestOptions options,
+             Callback<gateway::CountReport> done) override;
+  void Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions options,
+                 Callback<gateway::AggregationReport> done) override;
+  void Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
+             gateway::RequestOptions options, Callback<gateway::SearchReport> done) override;
+  void QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
+                   gateway::RequestOptions options, Callback<gateway::GroupsReport> done) override;
+  void QueryMatrix(std::string collection, gateway::MatrixQuery query,
+                   gateway::RequestOptions options, Callback<gateway::Matrix> done) override;
+  void ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) override;
+  void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
+                     Callback<uint64_t> done) override;
+  void VerifyShard(std::string collection, ShardId shard, gateway::RequestOptions options,
+                   Callback<gateway::VerifyReport> done) override;
+  void CompactShard(std::string collection, ShardId shard, gateway::RequestOptions options,
+                    Callback<gateway::CompactReport> done) override;
+  void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
+  // Always denied: only AccessControl reads the keys' hashes.
+  StatusOr<cluster::ClusterMapPtr> KeyMap() const override;
+  NodeId node() const override { return gateway_.node(); }
+
+ private:
+  // Requires one level of access to each collection that the gateway resolves for a call.
+  class Guard final : public gateway::CollectionGuard {
+   public:
+    Guard(Session* session, Access access) : session_(*session), access_(access) {}
+    Status Admit(const std::string& name, const cluster::CollectionInfo* info) override;
+
+   private:
+    Session& session_;
+    const Access access_;
+  };
+
+  Status CheckGlobal(Access access) const;
+  // Checks access to `collection`. The error mentions only `name`, which is what the client sent.
+  Status Check(Access access, const std::string& collection, const std::string& name) const;
+  Status CheckChange(const cluster::ClusterChange& change) const;
+  // Counts this request once toward the collection's read or write rate limit.
+  Status Throttle(Access access, const cluster::CollectionInfo& info);
+
+  // Prepares a call on points, which the gateway then authorizes through a Guard.
+  template <typename T>
+  void Protect(Access access, const std::string& collection, gateway::RequestOptions* options,
+               Callback<T>* done);
+  // Return callbacks that audit a denial and, for AuditingChange, also any other outcome.
+  template <typename T>
+  Callback<T> AuditingDenial(std::string subject, Callback<T> done);
+  template <typename T>
+  Callback<T> AuditingChange(std::string subject, Callback<T> done);
+  // Returns whether `status` is a denial. Audits only the first, since each stage reports it again.
+  bool RecordDenial(std::string_view subject, const Status& status);
+
+  void WriteAsTenant(std::string collection, WriteOp op, gateway::RequestOptions options,
+                     Callback<gateway::WriteReport> done);
+  void WriteOwnPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
+                      gateway::RequestOptions options, Callback<gateway::WriteReport> done);
+  void CountOwnPoints(gateway::CollectionReport report, Deadline deadline,
+                      Callback<gateway::CollectionReport> done);
+  void SubmitChange(cluster::ClusterChange change, Deadline deadline, Callback<uint64_t> done);
+  FilterRef Restrict(FilterRef filter) const;
+
+  AccessControl& control_;
+  gateway::Gateway& gateway_;
+  const Principal principal_;
+  std::optional<const TenantScope> tenant_;
+  std::string operation_;  // This and peer_ are set only if there is an audit log.
+  std::string peer_;
+  Guard read_guard_{this, Access::kRead};
+  Guard write_guard_{this, Access::kWrite};
+
+  std::atomic<bool> is_confirmed_;
+  std::atomic<bool> was_denied_{false};
+  Mutex mutex_;
+  std::vector<CollectionId> throttled_ ABSL_GUARDED_BY(mutex_);  // Already counted.
+};
+
+}  // namespace vectron::auth

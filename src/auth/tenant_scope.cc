@@ -1,0 +1,141 @@
+#include "auth/tenant_scope.h"
+
+#include <fmt/format.h>
+#include <simdjson.h>
+
+#include <limits>
+#include <utility>
+#include <variant>
+
+#include "base/json_object.h"
+#include "model/payload/filter.h"
+#include "model/payload/json_writer.h"
+
+namespace vectron::auth {
+namespace {
+
+FilterRef FilterOfTenant(const TenantBinding& tenant) {
+  return std::visit(
+      [&](const auto& value) { return WithValueIn(tenant.field, {FilterValue(value)}); },
+      tenant.value);
+}
+
+bool IsTenantValue(simdjson::dom::element value, const TenantBinding& tenant) {
+  if (const auto* expected = std::get_if<std::string>(&tenant.value)) {
+    std::string_view text;
+    return value.get(text) == simdjson::SUCCESS && text == *expected;
+  }
+  int64_t number = 0;
+  return value.get(number) == simdjson::SUCCESS && number == std::get<int64_t>(tenant.value);
+}
+
+}  // namespace
+
+Status IdSetsAreShared() {
+  return MakeError(Reason::kPermissionDenied,
+                   "a tenant credential cannot read or change id sets, which all tenants share");
+}
+
+TenantScope::TenantScope(TenantBinding tenant)
+    : tenant_(std::move(tenant)), filter_(FilterOfTenant(tenant_)) {}
+
+Select TenantScope::Widen(Select select) const {
+  if (!select.payload) select.payload_include.clear();
+  if (!select.payload || !select.payload_include.empty()) {
+    select.payload_include.push_back({.steps = {{.key = tenant_.field}}});
+  }
+  select.payload = true;
+  select.payload_exclude.clear();
+  return select;
+}
+
+Status TenantScope::DropForeign(const Select& select, std::vector<Record>* records) const {
+  VECTRON_ASSIGN_OR_RETURN(const Filter filter, CompileFilter(filter_));
+  std::vector<Record> own;
+  for (Record& record : *records) {
+    VECTRON_ASSIGN_OR_RETURN(const bool is_own, Matches(filter, {.payload = record.payload}));
+    if (!is_own) continue;
+    if (!select.payload) record.payload.clear();
+    own.push_back(std::move(record));
+  }
+  *records = std::move(own);
+  return OkStatus();
+}
+
+Status TenantScope::Confine(WriteOp* op) const {
+  if (auto* clear = std::get_if<ClearPayload>(op)) {
+    *op = OverwritePayload{std::move(clear->ids), ""};
+  }
+  return std::visit([this](auto& body) { return ConfineOp(&body); }, *op);
+}
+
+Status TenantScope::ConfineOp(UpsertPoints* op) const {
+  for (Point& point : op->points) {
+    const Status stamped = Stamp(&point.payload);
+    if (!stamped.ok()) return Annotate(stamped, fmt::format("point {}", point.id.ToString()));
+  }
+  op->condition = Restrict(std::move(op->condition));
+  return OkStatus();
+}
+
+Status TenantScope::ConfineOp(UpdateVectors* op) const {
+  op->condition = Restrict(std::move(op->condition));
+  return OkStatus();
+}
+
+Status TenantScope::ConfineOp(SetPayload* op) const {
+  return op->at.steps.empty() ? CheckPayload(op->payload) : CheckKey(op->at.steps.front().key);
+}
+
+Status TenantScope::ConfineOp(DeletePayloadKeys* op) const {
+  for (const std::string& key : op->keys) VECTRON_RETURN_IF_ERROR(CheckKey(key));
+  for (const PayloadPath& path : op->paths) {
+    if (!path.steps.empty()) VECTRON_RETURN_IF_ERROR(CheckKey(path.steps.front().key));
+  }
+  return OkStatus();
+}
+
+Status TenantScope::ConfineOp(ChangeIdSet*) const { return IdSetsAreShared(); }
+
+Status TenantScope::CheckPayload(std::string_view payload) const {
+  if (payload.empty()) return OkStatus();
+  // The gateway applies the configured limits later.
+  constexpr JsonLimits kAnyValid{.bytes_max = std::numeric_limits<size_t>::max(),
+                                 .depth_max = 1'000};
+  VECTRON_RETURN_IF_ERROR(Annotate(ValidateJsonObject(payload, kAnyValid), "payload"));
+  VECTRON_ASSIGN_OR_RETURN(const std::string kept, KeepJsonKeys(payload, {tenant_.field}));
+  if (kept == "{}") return OkStatus();
+  // Bounds the parser's memory. Even a fully escaped field and value are far shorter.
+  constexpr size_t kMemberBytesMax = 16 << 10;
+  simdjson::dom::parser parser(kMemberBytesMax);
+  simdjson::dom::object members;
+  if (parser.parse(kept).get(members) != simdjson::SUCCESS) return FieldIsFixed();
+  // The key may occur more than once. An array would also give the point to other tenants.
+  for (const simdjson::dom::key_value_pair member : members) {
+    if (!IsTenantValue(member.value, tenant_)) return FieldIsFixed();
+  }
+  return OkStatus();
+}
+
+Status TenantScope::Stamp(std::string* payload) const {
+  VECTRON_RETURN_IF_ERROR(CheckPayload(*payload));
+  std::string stamp;
+  JsonWriter json(&stamp);
+  json.Begin('{').Key(tenant_.field);
+  std::visit([&json](const auto& value) { json.Value(value); }, tenant_.value);
+  json.End('}');
+  VECTRON_ASSIGN_OR_RETURN(*payload, MergeJsonObjects(*payload, stamp));
+  return OkStatus();
+}
+
+Status TenantScope::CheckKey(const std::string& key) const {
+  return key == tenant_.field ? FieldIsFixed() : OkStatus();
+}
+
+Status TenantScope::FieldIsFixed() const {
+  return MakeError(
+      Reason::kPermissionDenied,
+      fmt::format("a tenant credential cannot change the payload field '{}'", tenant_.field));
+}
+
+}  // namespace vectron::auth

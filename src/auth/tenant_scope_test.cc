@@ -1,0 +1,48 @@
+#include "auth/tenant_scope.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+#include <utility>
+
+namespace vectron::auth {
+namespace {
+
+// Returns the payload that an upsert would store, or the reason of its rejection.
+std::string StoredPayload(const TenantBinding& tenant, std::string payload) {
+  WriteOp op = UpsertPoints{.points = {{.id = PointId(1), .payload = std::move(payload)}}};
+  const Status status = TenantScope(tenant).Confine(&op);
+  if (!status.ok()) return std::string(ReasonName(ReasonOf(status)));
+  return std::get<UpsertPoints>(op).points[0].payload;
+}
+
+TEST(TenantScopeTest, SetsTheTenantField) {
+  EXPECT_EQ(StoredPayload({"t", "a"}, ""), R"({"t":"a"})");
+  EXPECT_EQ(StoredPayload({"t", "a"}, R"({"n":null})"), R"({"n":null,"t":"a"})");
+  EXPECT_EQ(StoredPayload({"t", "a"}, R"({"t":"a","t":"a"})"), R"({"t":"a"})");
+  EXPECT_EQ(StoredPayload({"t", 7}, R"({"u":{"t":8}})"), R"({"u":{"t":8},"t":7})");
+}
+
+TEST(TenantScopeTest, RejectsEverySpellingOfAnotherTenant) {
+  for (const char* payload :
+       {R"({"t":"b"})", R"({"t":null})", R"({"t":["a","b"]})", R"({"t":"a","t":"b"})",
+        R"({"t":"b","t":"a"})", R"({"\u0074":"b"})"}) {
+    EXPECT_EQ(StoredPayload({"t", "a"}, payload), "PERMISSION_DENIED") << payload;
+  }
+  EXPECT_EQ(StoredPayload({"t", 7}, R"({"t":"7"})"), "PERMISSION_DENIED");
+  EXPECT_EQ(StoredPayload({"t", "a"}, R"({"t":)"), "INVALID_ARGUMENT");
+}
+
+TEST(TenantScopeTest, DropsForeignRecordsAndThePayloadThatWasNotSelected) {
+  const TenantScope scope({"t", "a"});
+  std::vector<Record> records = {{.id = PointId(1), .payload = R"({"t":"b"})"},
+                                 {.id = PointId(2), .payload = R"({"t":"a"})"},
+                                 {.id = PointId(3)}};
+  ASSERT_TRUE(scope.DropForeign({}, &records).ok());
+  ASSERT_EQ(records.size(), 1u);
+  EXPECT_EQ(records[0].id, PointId(2));
+  EXPECT_EQ(records[0].payload, "");
+}
+
+}  // namespace
+}  // namespace vectron::auth

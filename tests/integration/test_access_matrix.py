@@ -1,0 +1,240 @@
+"""Tries every REST operation and gRPC method with every role.
+
+The operations come from openapi.json and vectron.proto. One without a rule below fails the test.
+"""
+
+import json
+
+import grpc
+import pytest
+from access import API_KEY, READ_ONLY_KEY, Caller, jwt, scoped_jwt
+from google.protobuf import json_format
+
+from vectron_tools import ROOT
+
+# Each rule is the set of roles that may use an operation. Roles without "global" have rights on
+# the collection "shoes" only, except for "stranger", who manages another collection.
+MANAGE_CLUSTER = {"global_manager", "global_manager_jwt"}
+MANAGE = MANAGE_CLUSTER | {"manager"}
+INDEX = MANAGE | {"rw_jwt"}
+WRITE_SHARED = INDEX | {"global_writer", "writer", "prw_jwt"}
+WRITE = WRITE_SHARED | {"tenant_writer"}
+READ_CLUSTER = MANAGE_CLUSTER | {"global_writer", "global_reader", "global_reader_jwt"}
+READ_SHARED = WRITE_SHARED | READ_CLUSTER | {"reader", "r_jwt"}
+READ = READ_SHARED | WRITE | {"global_tenant_reader"}
+AUTHENTICATED = READ | {"stranger"}
+PUBLIC = AUTHENTICATED | {"anonymous", "wrong_key", "forged_jwt", "expired_jwt", "orphaned_jwt"}
+
+# "~" abbreviates /collections/{collection_name}.
+REST_RULES = {
+    "GET /healthz": PUBLIC,
+    "GET /livez": PUBLIC,
+    "GET /readyz": PUBLIC,
+    "GET /": AUTHENTICATED,
+    "GET /openapi.json": AUTHENTICATED,
+    "GET /collections": AUTHENTICATED,
+    "GET /aliases": AUTHENTICATED,
+    "GET /metrics": READ_CLUSTER,
+    "GET /cluster": READ_CLUSTER,
+    "GET ~/cluster": READ_CLUSTER,
+    "GET /cluster/keys": MANAGE_CLUSTER,
+    "PUT /cluster/keys/{key_name}": MANAGE_CLUSTER,
+    "DELETE /cluster/keys/{key_name}": MANAGE_CLUSTER,
+    "POST /collections/aliases": MANAGE_CLUSTER,
+    "PUT ~": MANAGE,
+    "PATCH ~": MANAGE,
+    "DELETE ~": MANAGE,
+    "PUT ~/index": INDEX,
+    "DELETE ~/index/{field_name}": INDEX,
+    "GET ~/id-sets": READ_SHARED,
+    "GET ~/id-sets/{name}": READ_SHARED,
+    "POST ~/id-sets/{name}/scroll": READ_SHARED,
+    "PUT ~/id-sets/{name}": WRITE_SHARED,
+    "DELETE ~/id-sets/{name}": WRITE_SHARED,
+    "POST ~/id-sets/{name}/add": WRITE_SHARED,
+    "POST ~/id-sets/{name}/remove": WRITE_SHARED,
+    "PUT ~/points": WRITE,
+    "POST ~/points/delete": WRITE,
+    "PUT ~/points/vectors": WRITE,
+    "POST ~/points/vectors/delete": WRITE,
+    "POST ~/points/batch": WRITE,
+    "POST ~/points/payload": WRITE,
+    "PUT ~/points/payload": WRITE,
+    "POST ~/points/payload/delete": WRITE,
+    "POST ~/points/payload/clear": WRITE,
+    "GET ~": READ,
+    "GET ~/aliases": READ,
+    "GET ~/exists": READ,
+    "GET ~/points/{id}": READ,
+    "POST ~/points": READ,
+    "POST ~/points/scroll": READ,
+    "POST ~/points/count": READ,
+    "POST ~/facet": READ,
+    "POST ~/points/query": READ,
+    "POST ~/points/query/batch": READ,
+    "POST ~/points/query/groups": READ,
+    "POST ~/points/search": READ,
+    "POST ~/points/search/batch": READ,
+    "POST ~/points/search/groups": READ,
+    "POST ~/points/search/matrix/pairs": READ,
+    "POST ~/points/search/matrix/offsets": READ,
+    "POST ~/points/recommend": READ,
+    "POST ~/points/recommend/batch": READ,
+    "POST ~/points/recommend/groups": READ,
+    "POST ~/points/discover": READ,
+    "POST ~/points/discover/batch": READ,
+}
+
+SHOES = {"collection": "shoes"}
+VECTOR = [0.1, 0.2, 0.3, 0.4]
+IDS = SHOES | {"ids": [{"number": 1}]}
+POINTS = SHOES | {"points": [{"id": {"number": 1}, "vector": VECTOR}]}
+NEAREST = {"nearest": {"vector": {"vector": {"values": VECTOR}}}, "limit": 3}
+CONFIG = {"name": "shoes", "vectors": [{"dimension": 4, "metric": "METRIC_L2"}]}
+
+# The rule and a valid request for each method.
+GRPC_RULES = {
+    "StoreVector": (WRITE, POINTS),
+    "StoreVectors": (WRITE, POINTS),
+    "UpdatePointVectors": (WRITE, POINTS),
+    "DeletePointVectors": (WRITE, IDS | {"vector_names": ["words"]}),
+    "DeleteVectors": (WRITE, IDS),
+    "SetPayload": (WRITE, IDS | {"payload": '{"a":1}'}),
+    "OverwritePayload": (WRITE, IDS | {"payload": '{"a":1}'}),
+    "DeletePayloadKeys": (WRITE, IDS | {"keys": ["a"]}),
+    "ClearPayload": (WRITE, IDS),
+    "WriteBatch": (WRITE, SHOES | {"operations": [{"clear_payload": {"ids": IDS["ids"]}}]}),
+    "ChangeIdSet": (WRITE_SHARED, SHOES | {"name": "team-a", "drop": True}),
+    "ListIdSets": (READ_SHARED, SHOES),
+    "ScrollIdSet": (READ_SHARED, SHOES | {"name": "team-a", "limit": 3}),
+    "GetVectors": (READ, IDS),
+    "Search": (READ, SHOES | {"queries": [{"vector": VECTOR, "k": 3}]}),
+    "QueryPoints": (READ, SHOES | {"queries": [NEAREST]}),
+    "QueryGroups": (READ, SHOES | {"query": NEAREST, "group_by": "color", "group_size": 1}),
+    "DistanceMatrix": (READ, SHOES | {"sample_count": 2, "limit": 1}),
+    "Scroll": (READ, SHOES | {"limit": 3}),
+    "Count": (READ, SHOES),
+    "Facet": (READ, SHOES | {"path": "color", "limit": 3}),
+    "GetCollection": (READ, {"name": "shoes"}),
+    "ListCollections": (AUTHENTICATED, {}),
+    "CreateCollection": (MANAGE, {"config": CONFIG}),
+    "ChangeCollection": (MANAGE, {"name": "shoes", "metadata": '{"a":1}'}),
+    "DropCollection": (MANAGE, {"name": "shoes"}),
+    "CreatePayloadIndex": (
+        INDEX,
+        SHOES | {"field": "color", "index": {"type": "PAYLOAD_TYPE_KEYWORD"}},
+    ),
+    "DropPayloadIndex": (INDEX, SHOES | {"field": "color"}),
+    "ClusterStatus": (READ_CLUSTER, {}),
+    "ChangeCluster": (MANAGE_CLUSTER, {"undrain_node": {"node_id": 1}}),
+    "VerifyShard": (MANAGE_CLUSTER, SHOES | {"shard_id": 999}),
+    "CompactShard": (MANAGE_CLUSTER, SHOES | {"shard_id": 999}),
+    "CreateApiKey": (
+        MANAGE_CLUSTER,
+        {"name": "example", "rights": {"global": "ACCESS_LEVEL_READ"}},
+    ),
+    "ListApiKeys": (MANAGE_CLUSTER, {}),
+    "RevokeApiKey": (MANAGE_CLUSTER, {"name": "example"}),
+}
+
+# These find the collection in a listing, which hides it from a stranger.
+NOT_FOUND_FOR_STRANGERS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
+
+SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text())
+OPERATIONS = {
+    f"{method.upper()} {path.replace('/collections/{collection_name}', '~')}": operation
+    for path, methods in SPEC["paths"].items()
+    for method, operation in methods.items()
+}
+PARAMETERS = {"id": 1, "name": "team-a", "field_name": "color", "key_name": "example"}
+GRPC_DENIALS = {"UNAUTHENTICATED": 401, "PERMISSION_DENIED": 403, "COLLECTION_NOT_FOUND": 404}
+
+
+def example_of(name):
+    method, path = name.split()
+    content = OPERATIONS[name].get("requestBody", {}).get("content", {})
+    body = content.get("application/json", {}).get("example")
+    return method, path.format(**PARAMETERS).replace("~", "/collections/shoes"), body
+
+
+@pytest.fixture(scope="module")
+def credentials(manager):
+    tenant = {"field": "tenant", "value": "acme"}
+    named = {
+        "global_writer": {"global": "write"},
+        "manager": {"collections": {"shoes": "manage"}},
+        "writer": {"collections": {"shoes": "write"}},
+        "reader": {"collections": {"shoes": "read"}},
+        "stranger": {"collections": {"hats": "manage"}},
+        "tenant_writer": {"collections": {"shoes": "write"}, "tenant": tenant},
+        "global_tenant_reader": {"global": "read", "tenant": tenant},
+    }
+    credentials = {role: manager.create_key(role, fields) for role, fields in named.items()} | {
+        "anonymous": None,
+        "wrong_key": API_KEY[:-1],
+        "forged_jwt": jwt(READ_ONLY_KEY),
+        "expired_jwt": jwt(exp=1),
+        "orphaned_jwt": jwt(value_exists={"collection": "users", "matches": []}),
+        "global_manager": API_KEY,
+        "global_manager_jwt": jwt(access="m"),
+        "global_reader": READ_ONLY_KEY,
+        "global_reader_jwt": jwt(access="r"),
+        "r_jwt": scoped_jwt("r", "shoes"),
+        "rw_jwt": scoped_jwt("rw", "shoes"),
+        "prw_jwt": scoped_jwt("prw", "shoes"),
+    }
+    assert credentials.keys() == PUBLIC
+    return credentials
+
+
+def check_roles(name, allowed, manager, credentials, attempt):
+    """`attempt(key)` returns 401, 403 or 404 for such an error, and any other status otherwise."""
+    manager.send(*example_of("PUT ~"))
+    everyone = {"payload": {"tenant": "acme"}, "filter": {"must": [{"has_id": [1, 2, 3]}]}}
+    manager.result(*example_of("PUT ~/points"))
+    manager.result("POST", "/collections/shoes/points/payload", everyone)
+    manager.result(*example_of("PUT ~/id-sets/{name}"))
+    for role in sorted(PUBLIC - allowed):
+        expected = 403 if role in AUTHENTICATED else 401
+        if role == "stranger" and name in NOT_FOUND_FOR_STRANGERS:
+            expected = 404
+        assert attempt(credentials[role]) == expected, role
+    # Tenants go first, while the points still have their tenant field.
+    for role in sorted(allowed, key=lambda role: ("tenant" not in role, role)):
+        assert attempt(credentials[role]) not in (401, 403, 500), role
+
+
+def test_every_operation_has_a_rule(grpc_api):
+    assert OPERATIONS.keys() == REST_RULES.keys()
+    services = grpc_api.messages.DESCRIPTOR.services_by_name.values()
+    assert {method.name for service in services for method in service.methods} == GRPC_RULES.keys()
+
+
+@pytest.mark.parametrize("name", sorted(OPERATIONS))
+def test_rest(secured_server, manager, credentials, name):
+    def attempt(key):
+        return Caller(secured_server, key).status(*example_of(name))
+
+    check_roles(name, REST_RULES[name], manager, credentials, attempt)
+
+
+@pytest.mark.parametrize("name", sorted(GRPC_RULES))
+def test_grpc(secured_server, manager, credentials, grpc_api, name):
+    allowed, fields = GRPC_RULES[name]
+    method = grpc_api.messages.DESCRIPTOR.services_by_name["Vectron"].methods_by_name[name]
+    request = json_format.ParseDict(fields, getattr(grpc_api.messages, method.input_type.name)())
+
+    def attempt(key):
+        metadata = [] if key is None else [("authorization", f"Bearer {key}")]
+        call = getattr(grpc_api.stub(channel), name)
+        try:
+            if method.client_streaming:
+                [response] = call(iter([request]), metadata=metadata, timeout=60)
+            else:
+                response = call(request, metadata=metadata, timeout=60)
+        except grpc.RpcError as error:
+            return (GRPC_DENIALS | {"NOT_FOUND": 404, "INTERNAL": 500}).get(error.code().name, 400)
+        return GRPC_DENIALS.get(response.error.reason, 200) if hasattr(response, "error") else 200
+
+    with grpc.insecure_channel(secured_server.grpc_address) as channel:
+        check_roles(name, allowed, manager, credentials, attempt)
