@@ -53,8 +53,12 @@ Status SyncDirectory(const std::string& dir) {
   return OkStatus();
 }
 
-Status WriteAndSync(const std::string& path, std::string_view content) {
-  const FileDescriptor file(open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644));
+Status WriteAndSync(const std::string& path, std::string_view content, FileAccess access) {
+  const bool is_secret = access == FileAccess::kOwnerOnly;
+  // An existing file would keep its mode, and others may have it open.
+  if (is_secret) unlink(path.c_str());
+  const int flags = O_WRONLY | O_CREAT | O_CLOEXEC | (is_secret ? O_EXCL : O_TRUNC);
+  const FileDescriptor file(open(path.c_str(), flags, is_secret ? 0600 : 0644));
   if (file.get() < 0) return ErrnoStatus("cannot create", path, errno);
   while (!content.empty()) {
     const ssize_t written = write(file.get(), content.data(), content.size());
@@ -90,9 +94,9 @@ T ReadAt(std::string_view bytes, size_t offset) {
 
 }  // namespace
 
-Status WriteFileAtomically(const std::string& path, std::string_view content) {
+Status WriteFileAtomically(const std::string& path, std::string_view content, FileAccess access) {
   const std::string temporary = path + ".tmp";
-  Status status = WriteAndSync(temporary, content);
+  Status status = WriteAndSync(temporary, content, access);
   if (status.ok() && rename(temporary.c_str(), path.c_str()) != 0) {
     status = ErrnoStatus("cannot rename to", path, errno);
   }

@@ -12,9 +12,15 @@ namespace vectron {
 // Helpers for small files that are replaced atomically: after a crash, a file has either its old or
 // its new content. I/O errors are DISK_FULL or INTERNAL, and include the path.
 
+enum class FileAccess {
+  kShared,     // Mode 0644, less the umask.
+  kOwnerOnly,  // Mode 0600, for secrets.
+};
+
 // Writes and fsyncs a temporary file next to `path`, renames it to `path`, and fsyncs the
 // directory.
-Status WriteFileAtomically(const std::string& path, std::string_view content);
+Status WriteFileAtomically(const std::string& path, std::string_view content,
+                           FileAccess access = FileAccess::kShared);
 
 // Returns nullopt if the file does not exist.
 StatusOr<std::optional<std::string>> ReadWholeFile(const std::string& path);

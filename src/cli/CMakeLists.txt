@@ -25,6 +25,7 @@ vectron_library(vectron_cli
     bench/rpc_baseline.cc
     bench/search.cc
     bench/verify.cc
+    cert.cc
     client.cc
     exit_codes.cc
     json_writer.cc

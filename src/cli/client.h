@@ -15,8 +15,9 @@ class App;
 
 namespace vectron::cli {
 
-// Adds --api-key to `command`. A process runs one command, so the key applies to all its Clients.
-void AddApiKeyFlag(CLI::App* command);
+// Adds --api-key and the TLS flags to `command`. A process runs one command, so they apply to all
+// its Clients.
+void AddCredentialFlags(CLI::App* command);
 
 // A dedicated connection to a server's public gRPC interface; clients of the same address share
 // nothing. Connects on the first call. Not thread-safe.

@@ -7,6 +7,7 @@
 
 #include "cli/admin/admin_command.h"
 #include "cli/bench/bench_command.h"
+#include "cli/cert.h"
 #include "cli/exit_codes.h"
 #include "cli/json_writer.h"
 #include "cli/serve.h"
@@ -71,6 +72,7 @@ int Main(int argc, char** argv) {
   AddServeCommand(&app, &exit_code);
   AddAdminCommand(&app, &exit_code);
   AddBenchCommand(&app, &exit_code);
+  AddCertCommand(&app, &exit_code);
   AddVersionCommand(&app);
   if (const std::string unknown = UnknownCommand(app, argc, argv); !unknown.empty()) {
     fmt::print(stderr, "vectron: {}\n", unknown);

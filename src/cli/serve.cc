@@ -110,9 +110,9 @@ void PrintReadyBanner(const server::Node& node, const server::DataDir* dir) {
           : fmt::format("{} of cluster {}, internal address {}", identity.node.value(),
                         identity.cluster_id, address.empty() ? "none" : address);
   fmt::print(
-      "vectron {} is ready, pid {}\n  data   {}\n  REST   http://{}\n  gRPC   {}\n  node   "
+      "vectron {} is ready, pid {}\n  data   {}\n  REST   {}\n  gRPC   {}\n  node   "
       "{}\nPress Ctrl-C or send SIGTERM to stop.\n",
-      server::Version(), getpid(), dir == nullptr ? "none" : dir->path(), node.http_address(),
+      server::Version(), getpid(), dir == nullptr ? "none" : dir->path(), node.http_url(),
       node.grpc_address(), member);
   std::fflush(stdout);
 }
@@ -122,6 +122,7 @@ StatusOr<bool> WaitJoined(server::Node* node, StopSignals* signals) {
   constexpr std::chrono::milliseconds kPoll{10};
   std::string last_logged;
   for (;;) {
+    node->ReloadCertificates();
     const Status status = node->PollJoin();
     if (status.ok()) return true;
     // No data is open yet, so this is about the cluster's or a peer's version.
@@ -141,6 +142,7 @@ StatusOr<bool> WaitStarted(server::Node* node, StopSignals* signals) {
   constexpr std::chrono::seconds kStartupLogPeriod{5};
   TimePoint next_log = SystemClock().Now() + kStartupLogPeriod;
   for (;;) {
+    node->ReloadCertificates();
     const Status status = node->PollStartup();
     if (status.ok()) return true;
     const Reason reason = ReasonOf(status);
@@ -164,6 +166,7 @@ StatusOr<int> WaitStopped(server::Node* node, const server::DataDir* dir, StopSi
   bool is_announced = false;
   TimePoint next_log;
   for (;;) {
+    node->ReloadCertificates();
     const Status status = node->RunMaintenance();
     if (!status.ok()) return RejectedByCluster(status);
     const Status ready = node->UpdateReadiness();
@@ -237,13 +240,8 @@ Status Serve(const server::ServeConfig& config) {
   Status exit_status = OkStatus();
   if (!started.is_interrupted) {
     node->Serve();
-    for (const server::ListenAddress& address :
-         {config.http_listen, config.grpc_listen, config.internal_listen}) {
-      if (server::IsLoopback(address.host)) continue;
-      VECTRON_LOG_WARN(
-          "listening on the non-loopback address {} without authentication: anyone who can reach "
-          "it has full access",
-          address.ToString());
+    for (const std::string& gap : server::SecurityGaps(config)) {
+      VECTRON_LOG_WARN("--insecure: listening on {}", gap);
     }
     const StatusOr<int> signal = WaitStopped(node, dir.get(), &signals);
     exit_status = signal.status();

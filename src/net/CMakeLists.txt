@@ -24,6 +24,7 @@ vectron_library(vectron_net
     stream.cc
     timer.cc
     tls_context.cc
+    x509.cc
   DEPS vectron_base gRPC::grpc++ protobuf::libprotobuf vectron_nghttp2
   PRIVATE_DEPS vectron_proto_grpc vectron_proto_status absl::strings absl::synchronization
                Boost::headers OpenSSL::SSL)

@@ -30,6 +30,10 @@ Status ReadStatus(const ErrorCode& error) {
   return is_end ? OkStatus() : IoStatus(error);
 }
 
+// A handshake record has type 22 (RFC 8446, section 5.1). SSL 2 sets the high bit, and is left for
+// OpenSSL to reject. HTTP/1.1 and HTTP/2 begin with a letter.
+bool MayBeginTls(uint8_t first_byte) { return first_byte == 22 || first_byte >= 0x80; }
+
 }  // namespace
 
 // Pending operations keep the state alive after the stream is destroyed.
@@ -60,11 +64,24 @@ struct Stream::State : std::enable_shared_from_this<State> {
   auto OnLoop(Handler handler) {
     return asio::bind_executor(loop->io().get_executor(), std::move(handler));
   }
+  void RunHandshake(asio::ssl::stream_base::handshake_type side, Done done) {
+    tls->async_handshake(side, [self = shared_from_this(),
+                                done = std::move(done)](ErrorCode error) mutable {
+      if (!self->is_open) return;
+      if (!error) return done(OkStatus());
+      const auto verdict = SSL_get_verify_result(self->tls->native_handle());
+      done(MakeError(
+          Reason::kUnavailable,
+          "TLS handshake failed: " +
+              (verdict == X509_V_OK ? error.message() : X509_verify_cert_error_string(verdict))));
+    });
+  }
 
   EventLoop* loop;
   std::shared_ptr<void> slot;
   tcp::socket socket;
   std::optional<asio::ssl::stream<tcp::socket&>> tls;
+  uint8_t first_byte = 0;  // What a client sent first to a TLS server.
   bool is_open = true;
 };
 
@@ -108,16 +125,20 @@ void Stream::Handshake(const TlsContext* tls, const char* protocol, const std::s
   SSL* const ssl = tls->NewSession(protocol, server_name);
   if (ssl == nullptr) return done(MakeError(Reason::kUnavailable, "cannot create a TLS session"));
   state_->tls.emplace(state_->socket, ssl);
-  state_->tls->async_handshake(
-      server_name.empty() ? asio::ssl::stream_base::server : asio::ssl::stream_base::client,
-      [state = state_, ssl, done = std::move(done)](ErrorCode error) mutable {
+  if (!server_name.empty())
+    return state_->RunHandshake(asio::ssl::stream_base::client, std::move(done));
+  state_->socket.async_receive(
+      asio::buffer(&state_->first_byte, 1), tcp::socket::message_peek,
+      [state = state_, done = std::move(done)](ErrorCode error, size_t) mutable {
         if (!state->is_open) return;
-        if (!error) return done(OkStatus());
-        const auto verdict = SSL_get_verify_result(ssl);
-        done(MakeError(
-            Reason::kUnavailable,
-            "TLS handshake failed: " +
-                (verdict == X509_V_OK ? error.message() : X509_verify_cert_error_string(verdict))));
+        if (error) return done(IoStatus(error));
+        if (MayBeginTls(state->first_byte)) {
+          return state->RunHandshake(asio::ssl::stream_base::server, std::move(done));
+        }
+        state->tls.reset();
+        done(
+            InvalidArgument("this port requires TLS, but the client sent plaintext: use https:// "
+                            "or enable TLS in the client (--ca-cert for vectron commands)"));
       });
 }
 

@@ -39,6 +39,9 @@ class Stream {
   // Runs the TLS handshake, or succeeds immediately if `tls` is null. `protocol` is the ALPN name,
   // a string literal. A client passes the host name or IP address that the server's certificate
   // must have, and a server passes an empty `server_name`. The caller enforces the timeout.
+  //
+  // A server gets INVALID_ARGUMENT if the client sends plaintext. The stream then stays usable as a
+  // plaintext stream, so that the server can report that error. It must not serve requests on it.
   void Handshake(const TlsContext* tls, const char* protocol, const std::string& server_name,
                  Done done);
 

@@ -48,6 +48,11 @@ bool SetUpClient(SSL* ssl, std::string_view protocol, const std::string& server_
   return SSL_set1_host(ssl, name) && SSL_set_tlsext_host_name(ssl, name);
 }
 
+bool RequireExactName(SSL* ssl, const std::string& name) {
+  SSL_set_hostflags(ssl, X509_CHECK_FLAG_NO_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT);
+  return SSL_set1_host(ssl, name.c_str()) == 1;
+}
+
 }  // namespace
 
 StatusOr<std::shared_ptr<TlsContext>> TlsContext::Make(const TlsCredentials& credentials) {
@@ -65,6 +70,7 @@ Status TlsContext::Reload(const TlsCredentials& credentials) {
   auto context = std::make_shared<ssl::context>(ssl::context::tls);
   SSL_CTX* const native = context->native_handle();
   SSL_CTX_set_min_proto_version(native, TLS1_2_VERSION);
+  SSL_CTX_set_cipher_list(native, "ECDHE+AESGCM:ECDHE+CHACHA20");  // Affects only TLS 1.2.
   SSL_CTX_set_options(native, SSL_OP_NO_RENEGOTIATION | SSL_OP_NO_TICKET);
   SSL_CTX_set_session_cache_mode(native, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_num_tickets(native, 0);
@@ -98,6 +104,7 @@ Status TlsContext::Reload(const TlsCredentials& credentials) {
   // Open connections hold their own references to the previous SSL_CTX.
   MutexLock lock(mutex_);
   current_ = std::move(context);
+  peer_name_ = credentials.peer_name;
   return OkStatus();
 }
 
@@ -105,10 +112,11 @@ SSL* TlsContext::NewSession(const char* protocol, const std::string& server_name
   MutexLock lock(mutex_);
   SSL* const ssl = SSL_new(current_->native_handle());
   if (ssl == nullptr) return nullptr;
-  if (server_name.empty() ? SSL_set_ex_data(ssl, ProtocolSlot(), const_cast<char*>(protocol)) == 1
-                          : SetUpClient(ssl, protocol, server_name)) {
-    return ssl;
-  }
+  const bool is_set_up =
+      server_name.empty()
+          ? SSL_set_ex_data(ssl, ProtocolSlot(), const_cast<char*>(protocol)) == 1
+          : SetUpClient(ssl, protocol, peer_name_.empty() ? server_name : peer_name_);
+  if (is_set_up && (peer_name_.empty() || RequireExactName(ssl, peer_name_))) return ssl;
   SSL_free(ssl);
   return nullptr;
 }

@@ -22,10 +22,16 @@ struct TlsCredentials {
   std::string trusted_roots;
   // A server rejects clients without a certificate from `trusted_roots`, which must then be set.
   bool requires_client_certificate = false;
+  // If set, the other side's certificate must list exactly this DNS name, whether it is the server
+  // or the client. It replaces the name that a client dials.
+  std::string peer_name;
+
+  bool operator==(const TlsCredentials&) const = default;
 };
 
-// The TLS configuration of servers, clients or both. It allows TLS 1.2 and later. Sessions are not
-// resumed, so every connection is verified against the current credentials. Thread-safe.
+// The TLS configuration of servers, clients or both. It allows TLS 1.2 and later, with forward
+// secrecy and authenticated encryption. Sessions are not resumed, so every connection is verified
+// against the current credentials. Thread-safe.
 class TlsContext {
  public:
   // Returns INVALID_ARGUMENT if a part cannot be parsed or the key does not match the certificate.
@@ -43,6 +49,7 @@ class TlsContext {
 
   mutable Mutex mutex_;
   std::shared_ptr<boost::asio::ssl::context> current_ ABSL_GUARDED_BY(mutex_);
+  std::string peer_name_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::net

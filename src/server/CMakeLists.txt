@@ -31,6 +31,7 @@ vectron_library(vectron_server
     membership/placement_member.cc
     membership/readiness.cc
     node.cc
+    tls_reloader.cc
     version.cc
     web_origin.cc
   DEPS vectron_api_grpc vectron_api_rest vectron_cluster vectron_consensus vectron_placement
@@ -50,5 +51,6 @@ vectron_test(server_test
     membership/generation_file_test.cc
     membership/identity_test.cc
     membership/readiness_test.cc
+    tls_reloader_test.cc
     web_origin_test.cc
   DEPS vectron_server)

@@ -316,10 +316,6 @@ std::vector<Setting> ProcessSettings() {
                "(hosts shards), gateway (serves clients)",
        .parse = ParseRoles,
        .show = ShowRoles},
-      Flag("insecure",
-           "allow listening on non-loopback addresses; connections are neither authenticated nor "
-           "encrypted",
-           &ServeConfig::insecure),
       {.name = "label",
        .value_name = "KEY=VALUE",
        .help = "failure domain of this node, e.g. zone=a; a shard's replicas are placed on nodes "
@@ -395,6 +391,45 @@ std::vector<Setting> ProcessSettings() {
       Flag("realtime-priority",
            "use SCHED_FIFO for Raft and peer threads; needs CAP_SYS_NICE or RLIMIT_RTPRIO",
            &ServeConfig::realtime_priority),
+  };
+}
+
+Setting PemFile(std::string_view name, std::string_view help, TlsFiles ServeConfig::*files,
+                std::string TlsFiles::*field) {
+  return {.name = name,
+          .value_name = "FILE",
+          .help = help,
+          .parse = [=](std::string_view value, ServeConfig* config) -> Status {
+            if (value.empty()) return InvalidArgument("must not be empty");
+            (config->*files).*field = value;
+            return OkStatus();
+          },
+          .show = [=](const ServeConfig& config) { return (config.*files).*field; }};
+}
+
+std::vector<Setting> TlsSettings() {
+  return {
+      PemFile("tls-cert",
+              "PEM certificate chain that enables TLS for REST and gRPC; reloaded when it changes",
+              &ServeConfig::client_tls, &TlsFiles::certificate),
+      PemFile("tls-key", "unencrypted PEM private key of --tls-cert", &ServeConfig::client_tls,
+              &TlsFiles::key),
+      PemFile("node-cert",
+              "PEM certificate chain that enables mutual TLS between nodes; must have the DNS name "
+              "node.vectron.internal; reloaded when it changes",
+              &ServeConfig::node_tls, &TlsFiles::certificate),
+      PemFile("node-key", "unencrypted PEM private key of --node-cert", &ServeConfig::node_tls,
+              &TlsFiles::key),
+      PemFile("node-ca-cert",
+              "PEM certificates of the CAs that sign node certificates; reloaded when it changes",
+              &ServeConfig::node_tls, &TlsFiles::ca_certificate),
+      Flag("behind-tls-proxy",
+           "allow plaintext REST and gRPC on non-loopback addresses, because a proxy terminates "
+           "TLS; an API key is still required",
+           &ServeConfig::behind_tls_proxy),
+      Flag("insecure",
+           "allow listening on non-loopback addresses without TLS, an API key or node certificates",
+           &ServeConfig::insecure),
   };
 }
 
@@ -514,10 +549,27 @@ bool IsLoopback(const std::string& host) {
   return host == "localhost" || host == "::1" || (is_number && host.starts_with("127."));
 }
 
+std::vector<std::string> SecurityGaps(const ServeConfig& config) {
+  std::vector<std::string> gaps;
+  const auto require = [&](const ListenAddress& address, bool is_met, std::string_view what) {
+    if (is_met || IsLoopback(address.host)) return;
+    gaps.push_back(fmt::format("the non-loopback address {} without {}", address.ToString(), what));
+  };
+  for (const ListenAddress& address : {config.http_listen, config.grpc_listen}) {
+    require(address, config.client_tls.is_set() || config.behind_tls_proxy,
+            "TLS (--tls-cert and --tls-key, or --behind-tls-proxy)");
+    require(address, config.has_api_key(), "authentication (--api-key)");
+  }
+  require(config.internal_listen, config.node_tls.is_set(),
+          "mutual TLS (--node-cert, --node-key and --node-ca-cert)");
+  return gaps;
+}
+
 std::span<const Setting> ServeSettings() {
   static const std::vector<Setting> settings = [] {
     std::vector<Setting> all = ProcessSettings();
     for (Setting& setting : AccessSettings()) all.push_back(std::move(setting));
+    for (Setting& setting : TlsSettings()) all.push_back(std::move(setting));
     for (Setting& setting : LimitSettings()) all.push_back(std::move(setting));
     return all;
   }();
@@ -542,7 +594,8 @@ StatusOr<SettingValues> ReadConfigFile(const std::string& path) {
 
 EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
   EnvironmentSettings result;
-  StringSet known = {"VECTRON_CONFIG"};
+  // The client commands read the last two, and often share the server's environment.
+  StringSet known = {"VECTRON_CONFIG", "VECTRON_CA_CERT", "VECTRON_TLS_SERVER_NAME"};
   for (const Setting& setting : ServeSettings()) {
     const std::string name = EnvironmentName(setting.name);
     known.insert(name);
@@ -570,6 +623,22 @@ Status CheckAdvertised(const ServeConfig& config) {
       fmt::format("other nodes cannot connect to the wildcard address {}: set --advertise to a "
                   "HOST:PORT at which they can reach this node",
                   address.ToString()));
+}
+
+Status CheckSecurity(const ServeConfig& config) {
+  if (config.client_tls.is_set() == config.client_tls.key.empty()) {
+    return InvalidArgument("--tls-cert and --tls-key must be set together");
+  }
+  const TlsFiles& node = config.node_tls;
+  if (node.is_set() == node.key.empty() || node.is_set() == node.ca_certificate.empty()) {
+    return InvalidArgument("--node-cert, --node-key and --node-ca-cert must be set together");
+  }
+  const std::vector<std::string> gaps = SecurityGaps(config);
+  if (config.insecure || gaps.empty()) return OkStatus();
+  return InvalidArgument(
+      fmt::format("refusing to listen on {}: set these flags (`vectron cert` creates "
+                  "certificates), or pass --insecure to allow it",
+                  fmt::join(gaps, ", and on ")));
 }
 
 // Validates the constraints that involve more than one setting.
@@ -603,14 +672,7 @@ Status CheckCombinedSettings(ServeConfig* config) {
   if (config->roles == cluster::Roles{false, false, false}) {
     return InvalidArgument("--roles must include at least one role");
   }
-  for (const ListenAddress& address :
-       {config->http_listen, config->grpc_listen, config->internal_listen}) {
-    if (config->insecure || IsLoopback(address.host)) continue;
-    return InvalidArgument(
-        fmt::format("refusing to listen on the non-loopback address {}, because connections are "
-                    "not authenticated: pass --insecure to allow it",
-                    address.ToString()));
-  }
+  VECTRON_RETURN_IF_ERROR(CheckSecurity(*config));
   return CheckAdvertised(*config);
 }
 

@@ -28,6 +28,15 @@ struct ListenAddress {
 // Returns INVALID_ARGUMENT unless `text` is HOST:PORT or [IPV6]:PORT.
 StatusOr<ListenAddress> ParseListenAddress(std::string_view text);
 
+// The paths of PEM files.
+struct TlsFiles {
+  std::string certificate;
+  std::string key;
+  std::string ca_certificate;  // only for mutual TLS
+
+  bool is_set() const { return !certificate.empty(); }
+};
+
 // The configuration of `vectron serve`.
 struct ServeConfig {
   std::string data_dir = "./vectron-data";
@@ -47,7 +56,10 @@ struct ServeConfig {
   std::string moved_from;
   std::string copy_name;
   cluster::Roles roles;
-  bool insecure = false;  // allow listening on non-loopback addresses
+  TlsFiles client_tls;            // for REST and gRPC
+  TlsFiles node_tls;              // for traffic between nodes
+  bool behind_tls_proxy = false;  // a proxy terminates the clients' TLS
+  bool insecure = false;          // start despite SecurityGaps
   // The secrets themselves, even if they were given as files. Empty if not configured.
   std::string api_key;
   std::string read_only_api_key;
@@ -83,6 +95,10 @@ struct ServeConfig {
 
 // Whether `host` is reachable only from this machine.
 bool IsLoopback(const std::string& host);
+
+// Describes each non-loopback listen address that lacks encryption or authentication, and the
+// settings that would protect it.
+std::vector<std::string> SecurityGaps(const ServeConfig& config);
 
 // One setting of `serve`. It can be given as the flag --NAME, the environment variable VECTRON_NAME
 // or the configuration file key NAME.

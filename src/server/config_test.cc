@@ -138,6 +138,33 @@ TEST(ConfigTest, NonLoopbackAddressRequiresInsecure) {
   }
 }
 
+TEST(ConfigTest, NonLoopbackAddressNeedsEachProtection) {
+  const SettingValues secured = {{"http-listen", {"0.0.0.0:1"}},
+                                 {"internal-listen", {"db1:2"}},
+                                 {"tls-cert", {"a"}},
+                                 {"tls-key", {"b"}},
+                                 {"node-cert", {"c"}},
+                                 {"node-key", {"d"}},
+                                 {"node-ca-cert", {"e"}},
+                                 {"api-key", {"secret"}}};
+  const auto error_without = [&](const std::vector<std::string>& names,
+                                 const SettingValues& others = {}) {
+    SettingValues flags = secured;
+    for (const std::string& name : names) flags.erase(name);
+    return MessageOf(ResolveConfig(flags, others, {}, "").status());
+  };
+  const SettingValues proxy = {{"behind-tls-proxy", {"true"}}};
+  const std::vector<std::string> node_files = {"node-cert", "node-key", "node-ca-cert"};
+  EXPECT_EQ(error_without({}), "");
+  EXPECT_EQ(error_without({"tls-cert", "tls-key"}, proxy), "");
+  EXPECT_NE(error_without({"tls-cert", "tls-key"}).find("without TLS"), std::string::npos);
+  EXPECT_NE(error_without({"api-key"}, proxy).find("without authentication"), std::string::npos);
+  EXPECT_NE(error_without(node_files, proxy).find("db1:2 without mutual TLS"), std::string::npos);
+  for (const char* name : {"tls-cert", "tls-key", "node-cert", "node-key", "node-ca-cert"}) {
+    EXPECT_NE(error_without({name}).find("must be set together"), std::string::npos) << name;
+  }
+}
+
 TEST(ConfigTest, RejectsWildcardAdvertisedAddress) {
   const auto resolve = [](SettingValues flags) {
     flags["insecure"] = {"true"};

@@ -27,6 +27,7 @@
 #include "server/membership/local_status.h"
 #include "server/membership/peer_network.h"
 #include "server/membership/placement_member.h"
+#include "server/tls_reloader.h"
 #include "worker/worker.h"
 
 namespace vectron::server {
@@ -168,6 +169,11 @@ Node::~Node() = default;
 
 StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const DataDir* dir) {
   std::unique_ptr<Node> node(new Node(config, dir));
+  MetricsRegistry* const metrics = node->metrics_.get();
+  VECTRON_ASSIGN_OR_RETURN(node->client_tls_,
+                           TlsReloader::Open(config.client_tls, &SystemClock(), metrics));
+  VECTRON_ASSIGN_OR_RETURN(node->node_tls_,
+                           TlsReloader::Open(config.node_tls, &SystemClock(), metrics));
   if (!node->is_stateless_) {
     VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadIdentity(dir->path()));
     const Status supported =
@@ -176,7 +182,8 @@ StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const Da
     VECTRON_RETURN_IF_ERROR(ResolveAddressChange(config, &node->identity_));
   }
   VECTRON_RETURN_IF_ERROR(node->ListenAll());
-  VECTRON_ASSIGN_OR_RETURN(node->network_, PeerNetwork::Start(config, node->identity_));
+  VECTRON_ASSIGN_OR_RETURN(node->network_,
+                           PeerNetwork::Start(config, node->identity_, node->node_tls_->context()));
   return node;
 }
 
@@ -425,6 +432,11 @@ std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Prob
   return results;
 }
 
+void Node::ReloadCertificates() {
+  client_tls_->Poll();
+  node_tls_->Poll();
+}
+
 Status Node::UpdateReadiness() {
   StatusOr<std::string> readiness = readiness_checker_->Check();
   if (readiness.ok() && !is_stateless_) {
@@ -481,6 +493,7 @@ Status Node::ListenAll() {
                                         .decode_budget = decode_budget});
   net::GrpcServerOptions grpc_options;
   grpc_options.listen = config_.grpc_listen.ToString();
+  grpc_options.tls = client_tls_->context();
   grpc_options.message_bytes_max = config_.limits.request_bytes_max;
   grpc_options.connections_max = files_.connections_max;
   memory_.Cap(&grpc_options.received_bytes_max, kQueueDivisor);
@@ -497,6 +510,7 @@ Status Node::ListenAll() {
                            net::GrpcServer::Start(grpc_options, {grpc_service_.get()}));
   api::rest::RestOptions rest_options;
   rest_options.http.listen = config_.http_listen.ToString();
+  rest_options.http.tls = client_tls_->context();
   rest_options.http.cors = api::rest::CorsPolicy(config_.cors_origins);
   rest_options.http.drain_timeout = std::chrono::seconds(config_.drain_seconds);
   rest_options.readiness = [this] { return Readiness(); };
@@ -512,6 +526,10 @@ Status Node::ListenAll() {
 
 std::string Node::http_address() const {
   return ListenAddress{config_.http_listen.host, rest_server_->port()}.ToString();
+}
+
+std::string Node::http_url() const {
+  return (config_.client_tls.is_set() ? "https://" : "http://") + http_address();
 }
 
 std::string Node::grpc_address() const { return grpc_server_->address(); }

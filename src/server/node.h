@@ -44,6 +44,7 @@ class GenerationFile;
 class LocalStatus;
 class PeerNetwork;
 class PlacementMember;
+class TlsReloader;
 
 // Whether the process is only a gateway to a running cluster. It then needs no data directory and
 // no internal port, and the catalog never learns of it (ADR 47).
@@ -64,7 +65,7 @@ class Node {
   // Returns UNAVAILABLE, naming the address, if a port is in use, CORRUPTION or
   // INCOMPATIBLE_FORMAT if the directory's identity cannot be loaded or its cluster version is not
   // supported, and INVALID_ARGUMENT if it belongs to a node at another address
-  // (membership/address_change.h).
+  // (membership/address_change.h) or a certificate is unusable.
   static StatusOr<std::unique_ptr<Node>> Listen(const ServeConfig& config, const DataDir* dir);
 
   // Unless Stop was called, this is equivalent to a crash: nothing is flushed.
@@ -96,6 +97,10 @@ class Node {
   // cluster no longer accepts this node, and INCOMPATIBLE_FORMAT if its version has risen too far.
   Status RunMaintenance();
 
+  // Picks up changed certificate files. Call at least once per second, also during startup, because
+  // a node may be unable to join until its certificate is replaced.
+  void ReloadCertificates();
+
   // Re-evaluates and publishes readiness; returns why the node is not ready. Blocks for a few
   // seconds at most, when peers do not respond.
   Status UpdateReadiness();
@@ -105,6 +110,7 @@ class Node {
 
   // HOST:PORT, with the ports that were actually bound.
   std::string http_address() const;
+  std::string http_url() const;  // with http:// or https:// in front
   std::string grpc_address() const;
   std::string internal_address() const;  // empty if there is no internal listener
   const Identity& identity() const { return identity_; }
@@ -146,6 +152,8 @@ class Node {
   // Sessions use these two in their callbacks, which any component below may still run.
   std::unique_ptr<auth::AuditLog> audit_log_;
   std::unique_ptr<auth::AccessControl> access_;
+  std::unique_ptr<TlsReloader> client_tls_;
+  std::unique_ptr<TlsReloader> node_tls_;
   std::unique_ptr<PeerNetwork> network_;
   std::unique_ptr<ClusterJoiner> joiner_;
   std::unique_ptr<GenerationFile> generation_;

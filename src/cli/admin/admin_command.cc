@@ -200,7 +200,7 @@ class Commands {
     command->add_option("--server", options.server, "gRPC address of any node in the cluster")
         ->type_name("HOST:PORT")
         ->capture_default_str();
-    AddApiKeyFlag(command);
+    AddCredentialFlags(command);
     command->add_option("--timeout", options.timeout_seconds, "timeout of each request, in seconds")
         ->check(CLI::Range(0.001, 3600.0))
         ->capture_default_str();

@@ -29,7 +29,7 @@ void AddServerFlag(CLI::App* command, std::string* server) {
   command->add_option("--server", *server, "gRPC address of the server")
       ->type_name("HOST:PORT")
       ->capture_default_str();
-  AddApiKeyFlag(command);
+  AddCredentialFlags(command);
 }
 
 void AddLoadFlags(CLI::App* command, LoadOptions* load) {

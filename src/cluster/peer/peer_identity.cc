@@ -100,8 +100,9 @@ class IdentityService::Handshake final : public net::ClientHandshake {
   const ExpectedPeer expected_;
 };
 
-IdentityService::IdentityService(std::shared_ptr<net::Resolver> resolver)
-    : ValueService("vectron.peer.Identity"), resolver_(std::move(resolver)) {
+IdentityService::IdentityService(std::shared_ptr<net::Resolver> resolver,
+                                 std::shared_ptr<net::TlsContext> tls)
+    : ValueService("vectron.peer.Identity"), resolver_(std::move(resolver)), tls_(std::move(tls)) {
   AddCall<Introduction, Introduction>("Introduce", [this](auto* call, const Introduction& peer) {
     LearnFrom(peer, peer.ip);
     call->Finish(Introduction{Self(), "", resolver_->Observed()});
@@ -145,6 +146,7 @@ void IdentityService::LearnFrom(const Introduction& peer, const std::string& ip)
 StatusOr<std::shared_ptr<net::ClientChannel>> IdentityService::MakeChannel(
     net::ClientChannelOptions options, const ExpectedPeer& expected, net::ClientLoop* loop) {
   options.resolver = resolver_;
+  options.connection.tls = tls_;
   options.handshake =
       std::make_shared<Handshake>(shared_from_this(), options.connection.address, expected);
   return net::ClientChannel::Make(options, loop);

@@ -30,16 +30,18 @@ struct ExpectedPeer {
 
 // Both sides of the handshake that opens every connection between nodes (ADR 50). The client drops
 // a connection to the wrong node before it carries a request, and both sides learn IP addresses,
-// which makes them independent of DNS. This guards against mistakes, not attackers.
-// Thread-safe; must be owned by a shared_ptr.
+// which makes them independent of DNS. This guards against mistakes. Mutual TLS keeps attackers out
+// (ADR 60). Thread-safe; must be owned by a shared_ptr.
 class IdentityService final : public ValueService,
                               public std::enable_shared_from_this<IdentityService> {
  public:
   static constexpr std::string_view kMethod = "/vectron.peer.Identity/Introduce";
   struct Introduction;
 
+  // All channels use `tls`. Null means plaintext.
   explicit IdentityService(
-      std::shared_ptr<net::Resolver> resolver = std::make_shared<net::Resolver>());
+      std::shared_ptr<net::Resolver> resolver = std::make_shared<net::Resolver>(),
+      std::shared_ptr<net::TlsContext> tls = nullptr);
 
   PeerIdentity Self() const;
   void SetSelf(PeerIdentity self);
@@ -62,6 +64,7 @@ class IdentityService final : public ValueService,
   void LearnFrom(const Introduction& peer, const std::string& ip);
 
   const std::shared_ptr<net::Resolver> resolver_;
+  const std::shared_ptr<net::TlsContext> tls_;
   mutable Mutex mutex_;
   PeerIdentity self_ ABSL_GUARDED_BY(mutex_);
 };

@@ -12,6 +12,7 @@ StatusOr<std::unique_ptr<PeerServer>> PeerServer::Start(const PeerServerOptions&
   std::unique_ptr<PeerServer> server(new PeerServer(std::move(hello), options));
   net::GrpcServerOptions grpc;
   grpc.listen = options.listen;
+  grpc.tls = options.tls;
   grpc.thread_count = std::max(2, UsableCores() / 4);
   // High load or slow searches must not delay Raft heartbeats and make a leader look dead.
   grpc.urgent_services = {&server->raft_};

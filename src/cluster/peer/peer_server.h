@@ -24,6 +24,7 @@ struct PeerServerOptions {
   // within the timeout. This only frees resources. Clients detect failures much sooner.
   std::chrono::milliseconds keepalive_interval{500};
   std::chrono::milliseconds keepalive_timeout{5'000};
+  std::shared_ptr<net::TlsContext> tls = nullptr;  // Null means plaintext.
   // Optional additional services. They must outlive the server.
   IdentityService* identity = nullptr;
   RelayService* relay = nullptr;

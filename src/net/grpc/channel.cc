@@ -86,12 +86,18 @@ std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
   arguments.SetInt(GRPC_ARG_MAX_RECONNECT_BACKOFF_MS,
                    static_cast<int>(options.reconnect_backoff_max.count()));
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, options.own_connection ? 1 : 0);
+  std::shared_ptr<grpc::ChannelCredentials> credentials = grpc::InsecureChannelCredentials();
+  if (!options.trusted_roots.empty()) {
+    credentials = grpc::SslCredentials({.pem_root_certs = options.trusted_roots});
+    if (!options.tls_server_name.empty())
+      arguments.SetSslTargetNameOverride(options.tls_server_name);
+  }
   std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>> interceptors;
   if (!options.api_key.empty()) {
     interceptors.push_back(std::make_unique<ApiKeyInterceptors>(options.api_key));
   }
-  return grpc::experimental::CreateCustomChannelWithInterceptors(
-      address, grpc::InsecureChannelCredentials(), arguments, std::move(interceptors));
+  return grpc::experimental::CreateCustomChannelWithInterceptors(address, credentials, arguments,
+                                                                 std::move(interceptors));
 }
 
 // gRPC deadlines use wall time, so convert by way of the remaining time.

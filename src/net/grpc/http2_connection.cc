@@ -34,12 +34,19 @@ Http2Connection::Http2Connection(const Http2ConnectionOptions& options, EventLoo
       idle_since_(opened_at_) {}
 
 void Http2Connection::Start(const Status& admission) {
-  is_refused_ = !admission.ok();
-  if (is_refused_) session_.Refuse(ToGrpcStatus(admission));
+  if (!admission.ok()) Refuse(admission);
   Open(std::min({options_.keepalive_interval, options_.keepalive_timeout,
                  options_.handshake_timeout, options_.idle_timeout, options_.request_timeout}));
   stream().Handshake(options_.tls.get(), kProtocol, /*server_name=*/"",
-                     [self = Shared(this)](const Status& status) { self->OnHandshake(status); });
+                     [self = Shared(this)](const Status& status) {
+                       const bool is_plaintext = ReasonOf(status) == Reason::kInvalidArgument;
+                       if (is_plaintext) self->Refuse(status);
+                       self->OnHandshake(is_plaintext ? OkStatus() : status);
+                     });
+}
+
+void Http2Connection::Refuse(const Status& cause) {
+  if (!std::exchange(is_refused_, true)) session_.Refuse(ToGrpcStatus(cause));
 }
 
 // A reset frees its stream at once, but the handler may still be working. Without this limit, a

@@ -68,6 +68,8 @@ class Http2Connection final : public Http2Transport {
   void OnMoved() override;
   void OnClosed(std::string_view cause) override;
 
+  // Makes every call fail with `cause`, without reaching a service.
+  void Refuse(const Status& cause);
   Http2Stream* Accept(int32_t id, CallHead head);
   void Receive(std::string_view bytes);
   void DispatchEvents();

@@ -18,8 +18,9 @@ constexpr std::chrono::milliseconds kPeerKeepaliveTimeout{350};
 PeerNetwork::~PeerNetwork() { Stop(); }
 
 StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& config,
-                                                          const Identity& identity) {
-  std::unique_ptr<PeerNetwork> network(new PeerNetwork(config));
+                                                          const Identity& identity,
+                                                          std::shared_ptr<net::TlsContext> tls) {
+  std::unique_ptr<PeerNetwork> network(new PeerNetwork(config, std::move(tls)));
   // A stateless gateway has no data directory and receives no internal calls.
   const bool is_stateless = identity.store == StoreId();
   if (!is_stateless) network->saved_ips_ = LoadAddresses(config.data_dir);
@@ -49,6 +50,7 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
 Status PeerNetwork::Listen(const Identity& identity) {
   cluster::PeerServerOptions options;
   options.listen = config_.internal_listen.ToString();
+  options.tls = tls_;
   relay_ = std::make_unique<cluster::RelayService>(channels_.get(), &directory_);
   options.relay = relay_.get();
   options.maps = maps_.get();

@@ -3,6 +3,7 @@
 #include <chrono>
 #include <memory>
 #include <string>
+#include <utility>
 
 #include "base/error.h"
 #include "base/metrics.h"
@@ -25,9 +26,10 @@ class PeerNetwork {
  public:
   // Listens on the internal address and starts responding to hellos. If the address is in use,
   // returns UNAVAILABLE when ServeConfig::internal_listen_required is set; otherwise runs without a
-  // listener, and no node can join this one.
+  // listener, and no node can join this one. All connections use `tls`, unless it is null.
   static StatusOr<std::unique_ptr<PeerNetwork>> Start(const ServeConfig& config,
-                                                      const Identity& identity);
+                                                      const Identity& identity,
+                                                      std::shared_ptr<net::TlsContext> tls);
   ~PeerNetwork();
 
   // Starts the Raft transport. `identity` must have a node id.
@@ -53,13 +55,15 @@ class PeerNetwork {
   void Stop();
 
  private:
-  explicit PeerNetwork(const ServeConfig& config) : config_(config) {}
+  PeerNetwork(const ServeConfig& config, std::shared_ptr<net::TlsContext> tls)
+      : config_(config), tls_(std::move(tls)) {}
 
   Status Listen(const Identity& identity);
 
   const ServeConfig config_;
+  const std::shared_ptr<net::TlsContext> tls_;
   const std::shared_ptr<cluster::IdentityService> identity_ =
-      std::make_shared<cluster::IdentityService>();
+      std::make_shared<cluster::IdentityService>(std::make_shared<net::Resolver>(), tls_);
   net::Resolver::HostIps saved_ips_;
   cluster::PeerDirectory directory_;
   std::unique_ptr<cluster::PeerChannels> channels_;

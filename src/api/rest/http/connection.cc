@@ -86,6 +86,8 @@ void HttpConnection::Start(const Status& admission) {
   SetTimer(context_->options.handshake_timeout);
   stream_->Handshake(context_->options.tls.get(), "http/1.1", /*server_name=*/"",
                      [self = Shared(this), admission](const Status& status) {
+                       if (ReasonOf(status) == Reason::kInvalidArgument)
+                         return self->RejectRequest(status);
                        if (!status.ok()) return self->Close();
                        admission.ok() ? self->AwaitRequest() : self->RejectRequest(admission);
                      });

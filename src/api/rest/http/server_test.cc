@@ -550,7 +550,9 @@ TEST_F(HttpServerTest, ServesTls) {
   EXPECT_EQ(SSL_get_error(ssl.get(), count), SSL_ERROR_ZERO_RETURN) << "no close_notify";
   EXPECT_NE(responses.find("PUT /1 " + body), std::string::npos);
   EXPECT_TRUE(responses.ends_with("GET /2 "));
-  EXPECT_EQ(Connect()->Do("GET", "/plaintext").status, 0);
+  const auto plaintext = Connect()->Do("GET", "/plaintext");
+  EXPECT_EQ(plaintext.status, 400);
+  EXPECT_NE(plaintext.body.find("this port requires TLS"), std::string::npos);
 }
 
 TEST(HttpServerStartTest, ReportsListenErrors) {

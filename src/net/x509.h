@@ -1,0 +1,46 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+#include "net/tls_context.h"
+
+// Creates and inspects X.509 certificates (RFC 5280). Certificates and keys are PEM text. Bad input
+// returns INVALID_ARGUMENT.
+
+namespace vectron::net {
+
+// The DNS name that marks a certificate as a node's. No public authority issues ".internal" names.
+inline constexpr char kNodeCertificateName[] = "node.vectron.internal";
+
+struct KeyPair {
+  std::string certificate;
+  std::string private_key;
+};
+
+// In seconds since the Unix epoch.
+struct Validity {
+  int64_t not_before = 0;
+  int64_t not_after = 0;
+};
+
+// Creates a self-signed certificate authority with a new ECDSA P-256 key.
+StatusOr<KeyPair> CreateAuthority(Validity validity);
+
+// Issues a certificate for TLS servers and clients with a new ECDSA P-256 key. `names` are DNS
+// names or IP addresses. `authority.certificate` may be a bundle, in which case the certificate
+// that matches the key signs. Fails if that one expires before `validity.not_after`.
+StatusOr<KeyPair> IssueCertificate(const KeyPair& authority, const std::vector<std::string>& names,
+                                   Validity validity);
+
+// Returns the period in which all certificates of `chain` are valid.
+StatusOr<Validity> ValidityOf(std::string_view chain);
+
+// Checks that a peer with the same credentials would accept this side's certificate at time `now`,
+// both as a server and as a client. Returns the validity of the root that signed it.
+StatusOr<Validity> VerifyOwnCertificate(const TlsCredentials& credentials, int64_t now);
+
+}  // namespace vectron::net

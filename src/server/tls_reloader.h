@@ -1,0 +1,50 @@
+#pragma once
+
+#include <memory>
+#include <string>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/metrics.h"
+#include "net/tls_context.h"
+#include "server/config.h"
+
+namespace vectron::server {
+
+// Keeps a TlsContext in step with its PEM files, and exports the certificates' expiry as metrics.
+// It compares contents, so it notices every way to replace a file, including the symbolic link swap
+// of a Kubernetes Secret. Files that are incomplete, mismatched or outside their validity period
+// leave the previous credentials in place. Not thread-safe, but the context is.
+class TlsReloader {
+ public:
+  // With `files.ca_certificate`, the context is for mutual TLS between nodes, and otherwise for the
+  // client ports. Returns INVALID_ARGUMENT, naming the files, if they cannot be used. `clock` and
+  // `metrics` must outlive the result.
+  static StatusOr<std::unique_ptr<TlsReloader>> Open(const TlsFiles& files, const Clock* clock,
+                                                     MetricsRegistry* metrics);
+
+  // Null if no files are configured.
+  const std::shared_ptr<net::TlsContext>& context() const { return context_; }
+
+  // Reloads the files if they have changed. Reads them at most twice per second.
+  void Poll();
+
+ private:
+  TlsReloader(TlsFiles files, const Clock* clock, MetricsRegistry* metrics);
+
+  Status Load();
+  Status Install(const net::TlsCredentials& credentials);
+  bool is_for_nodes() const { return !files_.ca_certificate.empty(); }
+  std::string label() const { return is_for_nodes() ? "node" : "client"; }
+
+  const TlsFiles files_;
+  const Clock* const clock_;
+  prometheus::Family<prometheus::Gauge>& expiry_;
+  prometheus::Family<prometheus::Gauge>& reload_failed_;
+  std::shared_ptr<net::TlsContext> context_;
+  net::TlsCredentials installed_;
+  Status last_result_;
+  TimePoint next_poll_;
+};
+
+}  // namespace vectron::server
