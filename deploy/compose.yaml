@@ -1,5 +1,5 @@
 # Three nodes on one host: docker compose -f deploy/compose.yaml up --wait
-# Ports are published on loopback only, because Vectron has no authentication.
+# For development: the nodes use neither TLS nor API keys, so ports are published on loopback only.
 name: vectron
 
 x-node: &node

@@ -2,8 +2,14 @@
 # By default, this runs a single node on loopback.
 log-level: info
 
-# For a cluster on a trusted network, uncomment these and set `advertise` on each host.
-# insecure: true
+# For a cluster, uncomment these and set `advertise` on each host. docs/operations/security.md
+# explains how to create the files and let the service read them.
+# api-key-file: /etc/vectron/secrets/api-key
+# tls-cert: /etc/vectron/secrets/node.crt
+# tls-key: /etc/vectron/secrets/node.key
+# node-cert: /etc/vectron/secrets/node.crt
+# node-key: /etc/vectron/secrets/node.key
+# node-ca-cert: /etc/vectron/secrets/ca.crt
 # http-listen: 0.0.0.0:6333
 # grpc-listen: 0.0.0.0:6334
 # internal-listen: 0.0.0.0:6335

@@ -4,6 +4,7 @@ import json
 import os
 import pathlib
 import signal
+import ssl
 import subprocess
 import time
 import urllib.error
@@ -24,6 +25,9 @@ class Server:
 
     `launcher` is a command prefix that execs the server, such as `ip netns exec NAME`. `data_dir`
     is kept when the server exits. Output is appended to `log_path` across restarts.
+
+    Requests and commands use TLS if `env` has VECTRON_CA_CERT, and send its VECTRON_API_KEY. See
+    credentials.Credentials.
     """
 
     def __init__(
@@ -47,7 +51,8 @@ class Server:
 
     @property
     def http_url(self):
-        return f"http://{self.host}:{self.http_port}"
+        scheme = "https" if "VECTRON_CA_CERT" in self.env else "http"
+        return f"{scheme}://{self.host}:{self.http_port}"
 
     @property
     def http_port(self):
@@ -123,7 +128,7 @@ class Server:
         while time.monotonic() < deadline:
             self._check_alive()
             try:
-                with urllib.request.urlopen(self.http_url + "/readyz", timeout=5) as response:
+                with self._open(self.http_url + "/readyz", timeout_s=5) as response:
                     if response.status == 200:
                         return
             except urllib.error.HTTPError as error:
@@ -176,24 +181,34 @@ class Server:
     def http(self, method, path, body=None, timeout_s=60):
         """(status, decoded JSON or text) of one REST request."""
         data = None if body is None else json.dumps(body).encode()
+        headers = {"Content-Type": "application/json"}
+        if "VECTRON_API_KEY" in self.env:
+            headers["api-key"] = self.env["VECTRON_API_KEY"]
         request = urllib.request.Request(
             self.http_url + path,
             data=data,
             method=method,
-            headers={"Content-Type": "application/json"},
+            headers=headers,
         )
         try:
-            with urllib.request.urlopen(request, timeout=timeout_s) as response:
+            with self._open(request, timeout_s) as response:
                 return response.status, _decode(response)
         except urllib.error.HTTPError as error:
             with error:
                 return error.code, _decode(error)
+
+    def _open(self, request, timeout_s):
+        # The CA bundle is read every time, because it changes during a rotation.
+        ca_cert = self.env.get("VECTRON_CA_CERT")
+        context = ca_cert and ssl.create_default_context(cafile=ca_cert)
+        return urllib.request.urlopen(request, timeout=timeout_s, context=context)
 
     def client(self, *args, timeout_s=600, check=True, progress=False):
         """Runs `vectron ARGS --server <this one>` and returns the CompletedProcess."""
         command = [str(self.binary), *map(str, args), "--server", self.grpc_address]
         done = subprocess.run(
             command,
+            env=environment(self.env),
             stdout=subprocess.PIPE,
             stderr=None if progress else subprocess.PIPE,
             text=True,

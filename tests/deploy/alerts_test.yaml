@@ -31,3 +31,17 @@ tests:
           - {labels: '{alertname="VectronShardWithoutLeader"}', value: 1}
           - {labels: '{alertname="VectronReplicasMissing"}', value: 1}
           - {labels: '{alertname="VectronReplicaLagging"}', value: 1}
+  - name: only expiring or unusable certificates raise alerts
+    interval: 1m
+    input_series:
+      # The test's clock starts at 0, so these expire after 13 and 15 days.
+      - {series: 'vectron_tls_certificate_expiry_timestamp_seconds{job="vectron",certificate="node"}', values: 1123200x20}
+      - {series: 'vectron_tls_certificate_expiry_timestamp_seconds{job="vectron",certificate="client"}', values: 1296000x20}
+      - {series: 'vectron_tls_reload_failed{job="vectron",certificate="node"}', values: 0x18 1 0}
+      - {series: 'vectron_tls_reload_failed{job="vectron",certificate="client"}', values: 1x20}
+    promql_expr_test:
+      - expr: count by (alertname, certificate) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="VectronCertificateExpiring",certificate="node"}', value: 1}
+          - {labels: '{alertname="VectronCertificateNotReloaded",certificate="client"}', value: 1}

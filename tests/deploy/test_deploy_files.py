@@ -9,7 +9,7 @@ import jsonschema
 import pytest
 import yaml
 
-from vectron_tools import ROOT
+from vectron_tools import ROOT, credentials
 
 DEPLOY = ROOT / "deploy"
 CHART = DEPLOY / "helm/vectron"
@@ -62,8 +62,9 @@ def test_every_alert_names_the_runbook_that_the_index_lists_for_it():
         assert re.search(rf"`{rule['alert']}`.*\({re.escape(runbook.name)}\)", index)
 
 
-def test_alerts_use_existing_metrics(make_server):
-    server = make_server("--config", DEPLOY / "systemd/vectron.yaml").start()
+def test_alerts_use_existing_metrics(binary, make_server, tmp_path):
+    env = credentials.Credentials(binary, tmp_path / "credentials").environment()
+    server = make_server("--config", DEPLOY / "systemd/vectron.yaml", env=env).start()
     server.http("GET", "/collections")
     used = set(re.findall(r"vectron_\w+", (CHART / "alerts.yaml").read_text()))
     deadline = time.monotonic() + 30  # some gauges appear with the worker's first periodic update

@@ -92,3 +92,17 @@ groups:
         annotations:
           summary: "{{ $value | humanizePercentage }} of requests fail with server errors."
           runbook: docs/operations/runbooks/16-requests-failing.md
+      - alert: VectronCertificateExpiring
+        expr: vectron_tls_certificate_expiry_timestamp_seconds{job="vectron"} - time() < 14 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The {{ $labels.certificate }} certificate of {{ $labels.instance }} expires within 14 days."
+          runbook: docs/operations/runbooks/17-certificate-expiry.md
+      - alert: VectronCertificateNotReloaded
+        expr: vectron_tls_reload_failed{job="vectron"} > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot use its changed {{ $labels.certificate }} certificate files."
+          runbook: docs/operations/runbooks/17-certificate-expiry.md

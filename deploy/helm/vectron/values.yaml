@@ -48,7 +48,20 @@ gateway:
     requests: {cpu: 250m, memory: 1Gi}
     limits: {memory: 1Gi}
 
-# Vectron has no authentication: do not expose the Service to an untrusted network.
+# See docs/operations/security.md. The chart generates each Secret that is not named here, and keeps
+# it across upgrades. With `helm template` or Argo CD, which cannot keep them, name all three.
+security:
+  enabled: true  # false turns off TLS and authentication on every port
+  apiKey:
+    existingSecret: ""  # has api-key and, for the ServiceMonitor, read-only-api-key
+  tls:  # for REST and gRPC
+    existingSecret: ""  # has tls.crt, tls.key and ca.crt
+    serverName: ""  # a name in the certificate; defaults to SERVICE.NAMESPACE.svc
+    extraNames: []  # further DNS names for a generated certificate
+    terminatedByProxy: false  # serve plaintext to an ingress or a service mesh
+  nodeTls:  # for traffic between pods
+    existingSecret: ""  # has tls.crt (for the name node.vectron.internal), tls.key and ca.crt
+
 service:
   type: ClusterIP
   annotations: {}

@@ -83,8 +83,9 @@ CHARTS = {
         required={"image.repository": "registry.example/vectron"},
         single={"combined.replicas": 1},
         cluster={},
-        # The other charts set no memory limit.
-        measured={f"{name}.resources.limits": "null" for name in ("combined", "worker", "gateway")},
+        # The other charts set no memory limit, and use neither TLS nor authentication.
+        measured={f"{name}.resources.limits": "null" for name in ("combined", "worker", "gateway")}
+        | {"security.enabled": "false"},
         faults={"topology": "separate"},
         pods=(
             PodKind(r"vectron-\d+", ALL_ROLES, (6333, 6334)),

@@ -7,7 +7,7 @@ import subprocess
 import tempfile
 import time
 
-from vectron_tools import vectron_process
+from vectron_tools import credentials, vectron_process
 from vectron_tools.docs.tables import table
 
 CLI = """\
@@ -90,7 +90,8 @@ def _scrape(binary):
     with tempfile.TemporaryDirectory() as name:
         directory = pathlib.Path(name)
         flags = ["--internal-listen", "127.0.0.1:0"]
-        server = vectron_process.Server(binary, directory / "data", directory / "log", flags)
+        env = credentials.Credentials(binary, directory / "credentials").environment()
+        server = vectron_process.Server(binary, directory / "data", directory / "log", flags, env)
         with contextlib.closing(server):
             server.start()
             for method, path, body in (

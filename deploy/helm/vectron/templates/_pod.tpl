@@ -2,6 +2,9 @@
 {{- define "vectron.pod" -}}
 {{- $values := index .root.Values .component -}}
 {{- $stateful := ne .component "gateway" -}}
+{{- $tls := include "vectron.tlsSecret" .root -}}
+{{- $nodeTls := include "vectron.secret" (dict "root" .root "kind" "nodeTls") -}}
+{{- $scheme := empty $tls | ternary "HTTP" "HTTPS" -}}
 metadata:
   labels: {{- include "vectron.selector" . | nindent 4 }}
   {{- with $values.podAnnotations }}
@@ -31,7 +34,19 @@ spec:
       {{- include "vectron.containerBase" .root | nindent 6 }}
       args:
         - serve
+        {{- if $tls }}
+        - --tls-cert=/etc/vectron/tls/tls.crt
+        - --tls-key=/etc/vectron/tls/tls.key
+        {{- else if .root.Values.security.enabled }}
+        - --behind-tls-proxy
+        {{- else }}
         - --insecure
+        {{- end }}
+        {{- if $nodeTls }}
+        - --node-cert=/etc/vectron/node-tls/tls.crt
+        - --node-key=/etc/vectron/node-tls/tls.key
+        - --node-ca-cert=/etc/vectron/node-tls/ca.crt
+        {{- end }}
         - --peers={{ include "vectron.peers" .root }}
         {{- if not $stateful }}
         # Resolves to every node, so that a gateway can start while all placement pods are down.
@@ -62,6 +77,11 @@ spec:
       env:
         - {name: POD_NAME, valueFrom: {fieldRef: {fieldPath: metadata.name}}}
         - {name: NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+        {{- include "vectron.clientEnv" .root | nindent 8 }}
+        {{- with include "vectron.secret" (dict "root" .root "kind" "apiKey") }}
+        - name: VECTRON_READ_ONLY_API_KEY
+          valueFrom: {secretKeyRef: {name: {{ quote . }}, key: read-only-api-key, optional: true}}
+        {{- end }}
       ports:
         - {name: http, containerPort: 6333}
         - {name: grpc, containerPort: 6334}
@@ -70,16 +90,27 @@ spec:
         {{- end }}
       # No startup probe: /livez responds as soon as the process listens, even during recovery.
       livenessProbe:
-        httpGet: {path: /livez, port: http}
+        httpGet: {path: /livez, port: http, scheme: {{ $scheme }}}
         timeoutSeconds: 5
         failureThreshold: 6
       readinessProbe:
-        httpGet: {path: /readyz, port: http}
+        httpGet: {path: /readyz, port: http, scheme: {{ $scheme }}}
         periodSeconds: 2
         timeoutSeconds: 2
       resources: {{- toYaml $values.resources | nindent 8 }}
-      {{- if $stateful }}
       volumeMounts:
+        {{- if $stateful }}
         - {name: data, mountPath: /var/lib/vectron}
-      {{- end }}
+        {{- end }}
+        {{- include "vectron.clientMounts" .root | nindent 8 }}
+        {{- if $nodeTls }}
+        - {name: node-tls, mountPath: /etc/vectron/node-tls, readOnly: true}
+        {{- end }}
+  volumes:
+    {{- range $name, $secret := dict "tls" $tls "node-tls" $nodeTls }}
+    {{- if $secret }}
+    # 288 is the mode 0440.
+    - {name: {{ $name }}, secret: {secretName: {{ quote $secret }}, defaultMode: 288}}
+    {{- end }}
+    {{- end }}
 {{- end }}

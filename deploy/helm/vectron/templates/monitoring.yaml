@@ -12,6 +12,17 @@ spec:
   endpoints:
     - port: http
       interval: {{ .Values.monitoring.serviceMonitor.interval }}
+      {{- with include "vectron.secret" (dict "root" . "kind" "apiKey") }}
+      authorization:
+        credentials: {name: {{ quote . }}, key: read-only-api-key}
+      {{- end }}
+      {{- with include "vectron.tlsSecret" . }}
+      scheme: https
+      tlsConfig:
+        serverName: {{ include "vectron.tlsServerName" $ | quote }}
+        ca:
+          secret: {name: {{ quote . }}, key: ca.crt}
+      {{- end }}
 {{- end }}
 {{- if .Values.monitoring.prometheusRule.enabled }}
 {{- $scope := printf "namespace=%q,job=\"%s-peers\"" .Release.Namespace (include "vectron.fullname" .) }}

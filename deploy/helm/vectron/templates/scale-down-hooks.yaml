@@ -32,6 +32,7 @@ spec:
     spec:
       {{- include "vectron.podBase" $context | nindent 6 }}
       restartPolicy: Never
+      volumes: {{- include "vectron.clientVolumes" $ | nindent 8 }}
       containers:
         - name: {{ $step }}
           {{- include "vectron.containerBase" $ | nindent 10 }}
@@ -44,6 +45,8 @@ spec:
             {{- if eq $step "drain" }}
             - --drain-only
             {{- end }}
+          env: {{- include "vectron.clientEnv" $ | nindent 12 }}
+          volumeMounts: {{- include "vectron.clientMounts" $ | nindent 12 }}
           resources:
             requests: {cpu: 10m, memory: 64Mi}
             limits: {memory: 256Mi}

@@ -12,7 +12,7 @@ spec:
   selector: {{- include "vectron.selector" (dict "root" . "component" (last $components)) | nindent 4 }}
   ports:
     - {name: http, port: 6333}
-    - {name: grpc, port: 6334, appProtocol: kubernetes.io/h2c}
+    - {name: grpc, port: 6334, appProtocol: {{ include "vectron.tlsSecret" . | empty | ternary "kubernetes.io/h2c" "tls" }}}
 ---
 # Headless Service that provides the pods' DNS names and the Prometheus scrape targets.
 apiVersion: v1
