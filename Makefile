@@ -44,6 +44,14 @@ test-kubernetes: ## test the Helm chart under load; CONTEXT=<name> IMAGE=<name:t
 	@scripts/test-environment $(VENV)
 	@VECTRON_KUBE_CONTEXT="$(CONTEXT)" VECTRON_IMAGE="$(IMAGE)" PYTHON=$(VENV)/bin/python scripts/test-kubernetes
 
+.PHONY: test-security
+test-security: $(if $(VECTRON_BINARY),,build) ## scan a server with testssl.sh and Schemathesis
+	@scripts/install-deps security
+	@scripts/test-environment $(VENV)
+	@python3 -m venv build/schemathesis
+	@build/schemathesis/bin/pip install --quiet schemathesis==4.32.5
+	@SCHEMATHESIS=$(CURDIR)/build/schemathesis/bin/schemathesis $(VENV)/bin/python -m pytest tests/security/scan.py
+
 lint: ## check C++ formatting and layering, run clang-tidy and thread-safety analysis, and compile the benchmarks
 	@scripts/install-deps build test lint
 	@cmake --preset debug $(QUIET)

@@ -10,6 +10,8 @@ import time
 import urllib.error
 import urllib.request
 
+CLIENT_VARIABLES = ("VECTRON_API_KEY", "VECTRON_CA_CERT")
+
 
 class ServerFailed(Exception):
     """The server failed to start, stop or run a command. The message includes its output."""
@@ -208,7 +210,7 @@ class Server:
         command = [str(self.binary), *map(str, args), "--server", self.grpc_address]
         done = subprocess.run(
             command,
-            env=environment(self.env),
+            env=os.environ | {k: v for k, v in self.env.items() if k in CLIENT_VARIABLES},
             stdout=subprocess.PIPE,
             stderr=None if progress else subprocess.PIPE,
             text=True,

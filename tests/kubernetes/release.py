@@ -1,11 +1,14 @@
 """A Helm release under test, and a client load that never retries."""
 
+import base64
+import collections
 import concurrent.futures
 import contextlib
 import http.client
 import itertools
 import json
 import os
+import ssl
 import subprocess
 import threading
 import time
@@ -16,6 +19,9 @@ from vectron_tools import ROOT
 CHART = ROOT / "deploy/helm/vectron"
 TIMEOUT_S = 300
 POINTS = "/collections/test/points"
+
+# `tls` is an SSLContext, or None behind the API server's proxy.
+Endpoint = collections.namedtuple("Endpoint", "url api_key tls")
 
 
 def run(*command):
@@ -73,6 +79,14 @@ class Release:
             self.kubectl("exec", "service/vectron", "--", "vectron", "admin", command, "--json")
         )
 
+    def secret(self, name, key):
+        return base64.b64decode(self.get("secret", name)["data"][key]).decode()
+
+    def update_secret(self, name, files):
+        self.kubectl("patch", "secret", name, "--patch", json.dumps({"stringData": files}))
+        # A changed pod makes the kubelet refresh its volumes at once.
+        self.kubectl("annotate", "pods", "--all", "--overwrite", f"refreshed={time.time()}")
+
     def nodes(self):
         """The catalog's nodes, other than removed ones, by pod name."""
         nodes = [node for node in self.admin("status")["workers"] if node["state"] != "removed"]
@@ -89,10 +103,14 @@ class Release:
         )
 
     @contextlib.contextmanager
-    def service_url(self):
+    def endpoint(self):
         """The Service's own address where that is routable, or else the API server's proxy."""
+        api_key = self.secret("vectron-api-key", "api-key")
         if os.environ.get("VECTRON_KUBE_ROUTABLE"):
-            yield f"http://{self.get('service/vectron')['spec']['clusterIP']}:6333"
+            tls = ssl.create_default_context(cadata=self.secret("vectron-tls", "ca.crt"))
+            tls.check_hostname = False  # the certificate has the Service's names, not its address
+            address = self.get("service/vectron")["spec"]["clusterIP"]
+            yield Endpoint(f"https://{address}:6333", api_key, tls)
             return
         with subprocess.Popen(
             ["kubectl", "--context", self.context, "proxy", "--port=0"],
@@ -101,10 +119,11 @@ class Release:
         ) as proxy:
             try:
                 address = proxy.stdout.readline().split()[-1]
-                yield (
+                url = (
                     f"http://{address}/api/v1/namespaces/{self.namespace}"
-                    "/services/vectron:http/proxy"
+                    "/services/https:vectron:http/proxy"
                 )
+                yield Endpoint(url, api_key, None)
             finally:
                 proxy.terminate()
 
@@ -112,9 +131,14 @@ class Release:
 class Client:
     """One keep-alive connection, reopened when the server asks for that."""
 
-    def __init__(self, url):
-        self.url = urllib.parse.urlsplit(url)
-        self.connection = http.client.HTTPConnection(self.url.netloc, timeout=70)
+    def __init__(self, endpoint):
+        self.url = urllib.parse.urlsplit(endpoint.url)
+        self.api_key = endpoint.api_key
+        self.connection = (
+            http.client.HTTPSConnection(self.url.netloc, timeout=70, context=endpoint.tls)
+            if endpoint.tls
+            else http.client.HTTPConnection(self.url.netloc, timeout=70)
+        )
 
     def call(self, method, path, body=None):
         """The response's result; OSError for any failure."""
@@ -123,7 +147,7 @@ class Client:
                 method,
                 self.url.path + path,
                 None if body is None else json.dumps(body).encode(),
-                {"Content-Type": "application/json"},
+                {"Content-Type": "application/json", "api-key": self.api_key},
             )
             response = self.connection.getresponse()
             text = response.read()
@@ -138,8 +162,8 @@ class Client:
 class Load:
     """Writes new points and reads them back, on a persistent and on one-shot connections."""
 
-    def __init__(self, url):
-        self.url = url
+    def __init__(self, endpoint):
+        self.endpoint = endpoint
         self.acknowledged = []
         self.failures = []
         self.latencies_s = []
@@ -155,7 +179,7 @@ class Load:
             client.result()
 
     def _run(self, keep_alive):
-        client = Client(self.url)
+        client = Client(self.endpoint)
         while not self._stop.wait(0.1):
             ids = list(itertools.islice(self._ids, 4))
             points = [{"id": i, "vector": [i % 97, i % 89], "payload": {"n": i}} for i in ids]
@@ -172,7 +196,7 @@ class Load:
                 client.connection.close()
 
     def lost_writes(self):
-        expected, client = list(self.acknowledged), Client(self.url)
+        expected, client = list(self.acknowledged), Client(self.endpoint)
         found = {
             point["payload"]["n"]
             for start in range(0, len(expected), 1000)

@@ -19,7 +19,8 @@ def test_optional_resources_are_accepted_by_the_api_server(tmp_path):
     run("helm", "lint", "--strict", CHART, flags)
     resources = render(flags)
     assert "replicas" not in resources["Deployment"]["spec"]
-    assert "volumes" not in resources["Deployment"]["spec"]["template"]["spec"]
+    volumes = resources["Deployment"]["spec"]["template"]["spec"]["volumes"]
+    assert all("secret" in volume for volume in volumes)
     (tmp_path / "all.yaml").write_text(yaml.safe_dump_all(resources.values()))
     Release("default").kubectl("create", "--dry-run=server", "--filename", tmp_path / "all.yaml")
 
@@ -36,6 +37,28 @@ def test_settings_become_flags():
         "--label=a=1",
         "--label=b=2",
     ]
+
+
+def test_existing_secrets_replace_generated_ones():
+    kinds = ("apiKey", "tls", "nodeTls")
+    resources = render(*(f"--set=security.{kind}.existingSecret=my-{kind}" for kind in kinds))
+    assert "Secret" not in resources
+    assert all(f"my-{kind}" in str(resources["StatefulSet"]) for kind in kinds)
+
+
+@pytest.mark.parametrize(
+    "value, flags, scheme",
+    [
+        ("enabled=true", {"--tls-cert", "--node-cert"}, "HTTPS"),
+        ("tls.terminatedByProxy=true", {"--behind-tls-proxy", "--node-cert"}, "HTTP"),
+        ("enabled=false", {"--insecure"}, "HTTP"),
+    ],
+)
+def test_security_modes(value, flags, scheme):
+    pod = render(f"--set=security.{value}")["StatefulSet"]["spec"]["template"]["spec"]
+    used = {arg.partition("=")[0] for arg in pod["containers"][0]["args"]}
+    assert used & {"--tls-cert", "--node-cert", "--behind-tls-proxy", "--insecure"} == flags
+    assert pod["containers"][0]["readinessProbe"]["httpGet"]["scheme"] == scheme
 
 
 def test_alerts_are_scoped_to_the_release():

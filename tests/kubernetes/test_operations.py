@@ -44,19 +44,19 @@ def release(request):
 
 @pytest.fixture
 def load(release):
-    with release.service_url() as url:
+    with release.endpoint() as endpoint:
 
         def is_routed():
             with contextlib.suppress(OSError):
-                return Client(url).call("GET", "/collections")
+                return Client(endpoint).call("GET", "/collections")
 
         wait_for("the Service", is_routed)
-        Client(url).call(
+        Client(endpoint).call(
             "PUT",
             "/collections/test",
             {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 6},
         )
-        with contextlib.closing(Load(url)) as load:
+        with contextlib.closing(Load(endpoint)) as load:
             yield load
 
 
@@ -90,7 +90,10 @@ def test_planned_operations(release, load):
             release.kubectl("rollout", "status", workload)
 
     with load.undisturbed("scale from 3 to 5"):
+        names = ["vectron-api-key", "vectron-tls", "vectron-node-tls"]
+        generated = [release.get("secret", name)["data"] for name in names]
         release.upgrade({replicas: 5, "gateway.replicas": 3})
+        assert [release.get("secret", name)["data"] for name in names] == generated
         wait_for("rebalancing", lambda: have_replicas(3, 4))
 
     with load.undisturbed("scale from 5 to 3"):

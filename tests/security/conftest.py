@@ -1,0 +1,49 @@
+"""Servers and clusters with TLS on every port and an API key."""
+
+import contextlib
+
+import pytest
+from tls_support import create_collection
+
+from vectron_tools import local_cluster, vectron_process
+from vectron_tools.credentials import Credentials
+
+
+@pytest.fixture(scope="module")
+def files(binary, tmp_path_factory):
+    return Credentials(binary, tmp_path_factory.mktemp("credentials"))
+
+
+@pytest.fixture(scope="module")
+def foreign(binary, tmp_path_factory):
+    """Valid credentials from another CA."""
+    return Credentials(binary, tmp_path_factory.mktemp("foreign"))
+
+
+@pytest.fixture(scope="module")
+def tls_server(binary, files, tmp_path_factory):
+    directory = tmp_path_factory.mktemp("tls")
+    flags = ["--internal-listen", "127.0.0.1:0"]
+    server = vectron_process.Server(
+        binary, directory / "data", directory / "server.log", flags, files.environment()
+    )
+    with contextlib.closing(server):
+        create_collection(server.start())
+        yield server
+
+
+@pytest.fixture
+def start_cluster(binary, tmp_path):
+    """start_cluster(name, node_count, *flags) returns a running cluster and its own Credentials."""
+    clusters = []
+
+    def start(name, node_count, *flags):
+        files = Credentials(binary, tmp_path / f"{name}-credentials")
+        clusters.append(local_cluster.Cluster(binary, tmp_path / name, flags, files.environment()))
+        return clusters[-1].up(node_count), files
+
+    yield start
+    for cluster in clusters:
+        for node in cluster.nodes:
+            print(node.log_tail())  # pytest shows it after a failure
+        cluster.delete()

@@ -1,0 +1,35 @@
+"""Third-party scanners, which take minutes and run only with `make test-security`."""
+
+import json
+import os
+import subprocess
+
+import pytest
+
+from vectron_tools import ROOT
+
+
+@pytest.mark.parametrize("port", ["http", "grpc"])
+def test_testssl_finds_no_weak_protocol_cipher_or_vulnerability(tls_server, port, tmp_path):
+    report = tmp_path / "report.json"
+    checks = ["-p", "-s", "-f", "-U"]  # protocols, ciphers, forward secrecy, vulnerabilities
+    options = ["--warnings", "off", "--nodns", "none", "--jsonfile", report]
+    subprocess.run(["testssl", *checks, *options, tls_server.ports[port]], timeout=900, check=False)
+    findings = json.loads(report.read_text())
+    assert any(finding["id"] == "TLS1_3" for finding in findings), findings
+    assert not [f for f in findings if f["severity"] in ("MEDIUM", "HIGH", "CRITICAL", "FATAL")]
+
+
+def test_schemathesis_causes_no_server_error(tls_server, files, tmp_path):
+    command = [
+        os.environ["SCHEMATHESIS"],
+        "run",
+        ROOT / "src/api/rest/openapi.json",
+        f"--url={tls_server.http_url}",
+        f"--header=api-key: {files.api_key}",
+        f"--tls-verify={files.ca_cert}",
+        "--checks=not_a_server_error",
+        "--max-examples=25",
+    ]
+    subprocess.run(command, cwd=tmp_path, timeout=3600, check=True)
+    assert tls_server.http("GET", "/readyz")[0] == 200

@@ -1,0 +1,115 @@
+"""`vectron cert`, startup with bad certificates, and rotation."""
+
+import re
+import ssl
+import subprocess
+import time
+
+import pytest
+from tls_support import (
+    NODE_NAME,
+    create_collection,
+    issue,
+    reloading,
+    rotate_ca,
+    undisturbed,
+    wait_until,
+)
+
+from vectron_tools.credentials import Credentials
+
+
+def gauge(server, name, certificate):
+    pattern = rf'vectron_tls_{name}{{certificate="{certificate}"}} (\S+)'
+    return float(re.search(pattern, server.http("GET", "/metrics")[1])[1])
+
+
+def test_cert_command_creates_extends_and_renews(run, tmp_path):
+    def cert(*args):
+        return run("cert", "--dir", tmp_path, *args)
+
+    def contents():
+        return {path.name: path.read_bytes() for path in tmp_path.iterdir()}
+
+    assert cert("--san", "db.example", "db1", "10.0.0.2").returncode == 0
+    assert [path.stat().st_mode & 0o777 for path in tmp_path.glob("*.key")] == [0o600] * 3
+    first = contents()
+    for args, error in [
+        (["db3", "db1"], "--renew"),
+        (["../db3"], "not a DNS name"),
+        (["db3", "--san=a,DNS:b"], "not a DNS name"),
+        (["ca", "--renew"], "reserved"),
+    ]:
+        done = cert(*args)
+        assert done.returncode == 2 and error in done.stderr, done.stderr
+    assert contents() == first
+
+    assert cert("db3").returncode == cert("db1", "--renew").returncode == 0
+    assert {name for name in first if contents()[name] != first[name]} == {"db1.crt", "db1.key"}
+    for host, *name in [
+        ("db1", "-verify_hostname", "db1"),
+        ("db3", "-verify_hostname", NODE_NAME),
+        ("10.0.0.2", "-verify_hostname", "db.example"),
+        ("10.0.0.2", "-verify_ip", "10.0.0.2"),
+    ]:
+        verify = ["openssl", "verify", "-x509_strict", "-CAfile", "ca.crt", *name, f"{host}.crt"]
+        subprocess.run(verify, cwd=tmp_path, check=True)
+
+    (tmp_path / "ca.key").unlink()
+    assert "must both exist" in cert("db4").stderr
+
+
+def test_unusable_node_certificate_prevents_startup(run, files, foreign, tmp_path):
+    for error, (cert, key) in [
+        ("does not exist", (tmp_path / "absent", files.key)),
+        ("mismatch", (files.cert, foreign.key)),
+        ("other nodes would reject", (foreign.cert, foreign.key)),
+        ("expired on", issue(files, tmp_path / "expired", f"DNS:{NODE_NAME}", days=0)),
+        ("lacks the DNS name", issue(files, tmp_path / "client", "DNS:app.example")),
+    ]:
+        flags = ["--data-dir", tmp_path / "data", "--node-cert", cert, "--node-key", key]
+        done = run("serve", *flags, env=files.environment())
+        assert done.returncode == 2 and str(cert) in done.stderr and error in done.stderr
+
+
+def test_expired_client_certificate_can_be_replaced(make_server, files, tmp_path):
+    cert, key = issue(files, tmp_path / "server", "IP:127.0.0.1", days=0)
+    server = make_server("--tls-cert", cert, "--tls-key", key, env=files.environment())
+    server.spawn()
+    server.wait_ports()
+    assert "clients will reject it" in server.log()
+    for port in (server.http_port, server.grpc_port):
+        with pytest.raises(ssl.SSLCertVerificationError, match="expired"):
+            ssl.get_server_certificate((server.host, port), ca_certs=files.ca_cert)
+    issue(files, tmp_path / "server", "IP:127.0.0.1")
+    server.wait_ready()
+    server.admin("status")
+    expiry = gauge(server, "certificate_expiry_timestamp_seconds", "client")
+    assert expiry == pytest.approx(time.time() + 86_400, abs=300)
+
+
+def test_rotation_under_load_fails_no_request(binary, start_cluster, tmp_path):
+    cluster, files = start_cluster("cluster", 3)
+    nodes = cluster.nodes
+    create_collection(nodes[0], shard_number=3, replication_factor=3)
+    with undisturbed(nodes[:2]):
+        files.cert.write_text(files.cert.read_text()[:300])
+        wait_until("the failure", lambda: all(gauge(n, "reload_failed", "node") for n in nodes))
+        with reloading(nodes, "node", "client"):
+            files.renew()
+        rotate_ca(nodes, files, Credentials(binary, tmp_path / "next"))
+        assert not any(gauge(node, "reload_failed", "node") for node in nodes)
+        # The restarted node has seen only the new CA, and all its connections are new.
+        nodes[2].restart()
+        cluster.wait_healthy()
+    cluster.check_replicas()
+
+
+def test_foreign_node_cannot_join(tls_server, foreign, files, make_server):
+    # It trusts the cluster's CA, so only the cluster's own check can keep it out.
+    foreign.ca_cert.write_text(foreign.ca_cert.read_text() + files.ca_cert.read_text())
+    flags = ["--internal-listen", "127.0.0.1:0", "--join", tls_server.ports["internal"]]
+    intruder = make_server(*flags, env=foreign.environment() | {"VECTRON_API_KEY": files.api_key})
+    intruder.spawn()
+    wait_until("a rejection", lambda: "unknown ca" in intruder.log())
+    assert len(tls_server.admin("status")["workers"]) == 1

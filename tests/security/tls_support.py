@@ -1,0 +1,105 @@
+"""Bad certificates, a client load that never retries, and CA rotation."""
+
+import concurrent.futures
+import contextlib
+import itertools
+import subprocess
+import threading
+import time
+
+NODE_NAME = "node.vectron.internal"
+POINTS = "/collections/load/points"
+
+
+def wait_until(what, condition):
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        time.sleep(0.02)
+
+
+def issue(authority, stem, names, days=1):
+    """Returns the paths of a new certificate and its key. With `days=0`, it has expired."""
+    cert, key = stem.with_suffix(".crt"), stem.with_suffix(".key")
+    request = subprocess.check_output(
+        "openssl req -new -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes".split()
+        + ["-subj", f"/CN={NODE_NAME}", "-addext", f"subjectAltName={names}", "-keyout", key]
+    )
+    subprocess.check_output(
+        f"openssl x509 -req -copy_extensions copy -days {days}".split()
+        + ["-CA", authority.ca_cert, "-CAkey", authority.ca_key, "-out", cert],
+        input=request,
+    )
+    return cert, key
+
+
+def replace(path, text):
+    path.with_suffix(".new").write_text(text)
+    path.with_suffix(".new").rename(path)
+
+
+@contextlib.contextmanager
+def reloading(servers, *kinds):
+    """Waits after the block until every server has loaded new certificates of these kinds."""
+    lines = [(server, f"loaded the {kind} certificate") for server in servers for kind in kinds]
+    before = [server.log().count(line) for server, line in lines]
+    yield
+    wait_until("a reload", lambda: all(s.log().count(t) > n for (s, t), n in zip(lines, before)))
+
+
+def rotate_ca(servers, files, new):
+    """Moves `servers`, which use the Credentials `files`, to `new` as the security guide says."""
+    with reloading(servers, "node"):
+        replace(files.ca_cert, files.ca_cert.read_text() + new.ca_cert.read_text())
+    with reloading(servers, "node", "client"):
+        replace(files.key, new.key.read_text())
+        replace(files.cert, new.cert.read_text())
+    with reloading(servers, "node"):
+        replace(files.ca_cert, new.ca_cert.read_text())
+
+
+def call(server, method, path, body=None):
+    status, response = server.http(method, path, body)
+    assert status == 200, response
+    return response["result"]
+
+
+def create_collection(server, **options):
+    vectors = {"size": 2, "distance": "Euclid"}
+    call(server, "PUT", "/collections/load", {"vectors": vectors, **options})
+
+
+def point(number):
+    return {"id": number, "vector": [number % 97, number / 8], "payload": {"n": number}}
+
+
+@contextlib.contextmanager
+def undisturbed(servers, first_id=0):
+    """Writes points and reads them back, each request on a new connection. Any failure raises.
+
+    Yields the ids that have been acknowledged so far.
+    """
+    acknowledged = []
+    stop = threading.Event()
+
+    def run():
+        for number, server in zip(itertools.count(first_id), itertools.cycle(servers)):
+            call(server, "PUT", POINTS, {"points": [point(number)]})
+            acknowledged.append(number)
+            assert call(server, "GET", f"{POINTS}/{number}")["payload"] == {"n": number}
+            if stop.wait(0.02):
+                return
+
+    def wait_for_requests():
+        count = len(acknowledged) + len(servers)
+        wait_until("requests", lambda: load.done() or len(acknowledged) > count)
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        load = pool.submit(run)
+        try:
+            wait_for_requests()
+            yield acknowledged
+            wait_for_requests()
+        finally:
+            stop.set()
+        load.result()
