@@ -14,6 +14,7 @@ vectron_library(vectron_base
     memory_limit.cc
     metrics.cc
     random.cc
+    sha256.cc
     texmex.cc
     thread.cc
     thread_pool.cc
@@ -21,7 +22,8 @@ vectron_library(vectron_base
   DEPS
     absl::cord absl::flat_hash_map absl::flat_hash_set absl::status absl::statusor absl::strings
     absl::time
-    fmt::fmt prometheus-cpp::core simdjson::simdjson spdlog::spdlog Threads::Threads vectron_xxhash)
+    fmt::fmt prometheus-cpp::core simdjson::simdjson spdlog::spdlog Threads::Threads vectron_xxhash
+  PRIVATE_DEPS OpenSSL::Crypto)
 
 vectron_test(base_test
   SOURCES

@@ -26,6 +26,8 @@ constexpr std::array kReasons = {
     ReasonInfo{Reason::kCollectionNotFound, "COLLECTION_NOT_FOUND", StatusCode::kNotFound, 404},
     ReasonInfo{Reason::kCollectionExists, "COLLECTION_EXISTS", StatusCode::kAlreadyExists, 409},
     ReasonInfo{Reason::kPointNotFound, "POINT_NOT_FOUND", StatusCode::kNotFound, 404},
+    ReasonInfo{Reason::kBackupNotFound, "BACKUP_NOT_FOUND", StatusCode::kNotFound, 404},
+    ReasonInfo{Reason::kBackupExists, "BACKUP_EXISTS", StatusCode::kAlreadyExists, 409},
     ReasonInfo{Reason::kLimitExceeded, "LIMIT_EXCEEDED", StatusCode::kInvalidArgument, 400},
     ReasonInfo{Reason::kNotLeader, "NOT_LEADER", StatusCode::kUnavailable, 503},
     ReasonInfo{Reason::kStaleEpoch, "STALE_EPOCH", StatusCode::kAborted, 503},

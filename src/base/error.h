@@ -29,6 +29,8 @@ enum class Reason {
   kCollectionNotFound,
   kCollectionExists,
   kPointNotFound,
+  kBackupNotFound,
+  kBackupExists,
   kLimitExceeded,       // A limit (dimension, batch size, k, payload size, ...) was exceeded.
   kNotLeader,           // The detail "leader" holds the leader's node id, if known.
   kStaleEpoch,          // The request was routed with outdated metadata.

@@ -132,6 +132,19 @@ Status ValidateCollectionName(std::string_view name) {
   return ValidateName("collection name", name);
 }
 
+std::string MakeStagingName(uint64_t random) { return fmt::format(".restore-{:016x}", random); }
+
+bool IsStagingName(std::string_view name) {
+  constexpr std::string_view kPrefix = ".restore-";
+  return name.starts_with(kPrefix) && name.size() == kPrefix.size() + 16 &&
+         name.find_first_not_of("0123456789abcdef", kPrefix.size()) == std::string_view::npos;
+}
+
+Status ValidateNewCollectionName(std::string_view name) {
+  if (!IsStagingName(name)) return ValidateCollectionName(name);
+  return InvalidArgument(fmt::format("the name '{}' is reserved for restores", name));
+}
+
 Status ValidateIdSetName(std::string_view name) { return ValidateName("id set name", name); }
 
 Status CollectionNotFound(std::string_view name) {

@@ -90,6 +90,12 @@ inline constexpr uint32_t kReplicationFactorMax = 7;
 // Checks a collection or vector name. A valid name has 1 to 255 bytes of UTF-8, is not "." or "..",
 // and contains no '/', '\', control characters, line separators or text direction marks.
 Status ValidateCollectionName(std::string_view name);
+// A restore builds a staging collection under a reserved name, and then renames it (ADR 61).
+// Staging collections are not listed, fenced or rebalanced, and do not delay a node's startup.
+std::string MakeStagingName(uint64_t random);
+bool IsStagingName(std::string_view name);
+// Like ValidateCollectionName, but also rejects staging names.
+Status ValidateNewCollectionName(std::string_view name);
 // Id set names follow the same rules as collection names.
 Status ValidateIdSetName(std::string_view name);
 

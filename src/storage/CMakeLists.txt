@@ -2,6 +2,7 @@ vectron_library(vectron_storage
   SOURCES
     database.cc
     database_options.cc
+    file.cc
     file_corruption.cc
     file_scrub.cc
     files.cc
