@@ -46,6 +46,9 @@ struct GroupOptions {
   ReplicaId successor_of = {};
   // One tenant's groups cannot starve another tenant's groups of apply threads.
   Tenant tenant = kSystemTenant;
+  // For a state machine that was loaded from a backup: its applied index. The new log then begins
+  // after it, as if a snapshot had been installed. Used only with `initial_members`.
+  LogIndex start_index = {};
 };
 
 // A replica that has state in the local log.

@@ -27,6 +27,7 @@ vectron_library(vectron_shard
     shard.cc
     shard_reader.cc
     shard_state.cc
+    snapshot_store.cc
     state_directory.cc
     state_holder.cc
     store.cc

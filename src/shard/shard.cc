@@ -499,26 +499,43 @@ void Shard::RequestFlush() {
 }
 
 StatusOr<LogIndex> Shard::SaveSnapshot(const std::string& dir) {
+  VECTRON_ASSIGN_OR_RETURN(const StateHash saved, ExportSnapshot(dir));
+  return saved.index;
+}
+
+StatusOr<StateHash> Shard::ExportSnapshot(const std::string& dir) {
   const std::shared_ptr<ShardState> state = states_.Shared();
   VECTRON_RETURN_IF_ERROR(state->CheckServeable());
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
   // Flush without the lock first, so that Apply is blocked only for the remainder.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
   PointIndex::CutPtr cut;
-  LogIndex applied;
+  StateHash saved;
   {
     MutexLock lock(states_.apply_mutex());
     VECTRON_RETURN_IF_ERROR(state->failure);
-    applied = state->applied();
+    saved = state->hash();
     cut = state->index->MakeCut();
     VECTRON_RETURN_IF_ERROR(state->store->database().Checkpoint(dir + "/store"));
   }
   VECTRON_RETURN_IF_ERROR(
       WriteFileAtomically(dir + kIndexBytesFile, std::to_string(Stats().index_bytes)));
   IndexCheckpoints checkpoints(dir + "/index");
-  VECTRON_RETURN_IF_ERROR(
-      checkpoints.Write(*state->index, *cut, applied, options_.checkpoint_bytes_per_second_max));
-  return applied;
+  VECTRON_RETURN_IF_ERROR(checkpoints.Write(*state->index, *cut, saved.index,
+                                            options_.checkpoint_bytes_per_second_max));
+  return saved;
+}
+
+Status Shard::VerifyFiles(const std::function<Status()>& check_cancelled) const {
+  constexpr uint64_t kStepBytes = 8 << 20;
+  const std::shared_ptr<ShardState> state = states_.Shared();
+  VECTRON_ASSIGN_OR_RETURN(const auto scrub, storage::FileScrub::Begin(state->store->database()));
+  while (true) {
+    VECTRON_RETURN_IF_ERROR(check_cancelled());
+    const auto step = scrub->Step(kStepBytes);
+    if (!step.ok()) return state->RecordIfCorrupt(step.status());
+    if (step->is_last) return OkStatus();
+  }
 }
 
 Status Shard::RestoreSnapshot(const std::string& dir) {

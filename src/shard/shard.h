@@ -89,6 +89,14 @@ class Shard : public consensus::StateMachine {
   // must then be reopened.
   Status RestoreSnapshot(const std::string& dir) override;
 
+  // --- Backups ---
+
+  // Like SaveSnapshot, but returns the snapshot's hash, which includes its index and point count.
+  StatusOr<StateHash> ExportSnapshot(const std::string& dir);
+  // Verifies the checksums of all of the store's files. Calls `check_cancelled` every few megabytes
+  // and stops if it returns an error. CORRUPTION is recorded in CorruptionStatus().
+  Status VerifyFiles(const std::function<Status()>& check_cancelled) const;
+
   // --- Reads ---
   //
   // Reads return UNAVAILABLE until ServeableIndex() is applied. They may also fail with

@@ -201,6 +201,12 @@ void Store::PutSessionChanges(std::span<const consensus::SessionChange> changes,
   }
 }
 
+void Store::DeleteSessions(storage::WriteBatch* batch) {
+  std::string end(kSessionPrefix);
+  ++end.back();
+  batch->DeleteRange(kMeta, kSessionPrefix, end);
+}
+
 LogIndex Store::DurableApplied() const {
   MutexLock lock(durable_mutex_);
   // Get the count before reading, so that a concurrent flush makes the next call read again.

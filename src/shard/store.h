@@ -76,6 +76,7 @@ class Store {
   StatusOr<consensus::SessionTable> ReadSessions() const;
   static void PutSessionChanges(std::span<const consensus::SessionChange> changes,
                                 storage::WriteBatch* batch);
+  static void DeleteSessions(storage::WriteBatch* batch);
 
   // Returns the applied index that would survive a crash now.
   LogIndex DurableApplied() const;

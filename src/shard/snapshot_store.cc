@@ -1,0 +1,114 @@
+#include "shard/snapshot_store.h"
+
+#include <fmt/format.h>
+
+#include <limits>
+#include <utility>
+
+#include "base/json_object.h"
+#include "shard/record.h"
+#include "shard/sets/id_set_store.h"
+#include "shard/store.h"
+
+namespace vectron::shard {
+namespace {
+
+// Leaves room for any number of later log entries.
+constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
+// The most that any configuration of a server accepts.
+constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), 1000};
+
+// Clears the settings that a collection may change after its shards were created.
+Description WithoutMutableSettings(Description description) {
+  for (VectorConfig& vector : description.vectors) {
+    vector.hnsw.ef_search = 0;
+    vector.idf_weighting = false;
+  }
+  return description;
+}
+
+}  // namespace
+
+SnapshotStore::SnapshotStore(std::unique_ptr<Store> store) : store_(std::move(store)) {}
+
+SnapshotStore::~SnapshotStore() = default;
+
+StatusOr<std::unique_ptr<SnapshotStore>> SnapshotStore::Open(
+    const std::string& dir, const Description& expected,
+    std::shared_ptr<storage::SharedResources> resources) {
+  Store::Options options;
+  options.dir = dir + "/store";
+  options.description = std::make_shared<const Description>(expected);
+  options.write_buffer_bytes = 1 << 20;
+  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
+                           Store::Open(options, std::move(resources)));
+  if (store->description() == nullptr ||
+      WithoutMutableSettings(*store->description()) != WithoutMutableSettings(expected)) {
+    return Corruption("the shard's vectors or hash range differ from those of its collection");
+  }
+  return std::unique_ptr<SnapshotStore>(new SnapshotStore(std::move(store)));
+}
+
+Status SnapshotStore::PrepareForImport() {
+  VECTRON_ASSIGN_OR_RETURN(StoreState state, store_->ReadState());
+  if (state.applied() == LogIndex() || state.applied() > kImportedIndexMax) {
+    return Corruption(fmt::format("the shard's log index {} is invalid", state.applied().value()));
+  }
+  VECTRON_RETURN_IF_ERROR(
+      ForEachRecord([&](const PointId& id, std::string_view, const RecordView& record) {
+        const bool is_valid = record.header.version <= state.applied().value() &&
+                              (record.payload.empty() ||
+                               ValidateJsonObject(record.payload, kImportedPayloadLimits).ok());
+        if (is_valid) return OkStatus();
+        return Corruption(fmt::format("point {} has an invalid version or payload", id.ToString()));
+      }));
+  state.fence = {};
+  storage::WriteBatch batch(store_->database());
+  Store::PutState(state, &batch);
+  Store::DeleteSessions(&batch);
+  VECTRON_RETURN_IF_ERROR(store_->database().Write(batch));
+  return store_->database().Flush();
+}
+
+Status SnapshotStore::ForEachPoint(const std::function<Status(Point)>& visit) const {
+  return ForEachRecord([&](PointId id, std::string_view key, const RecordView& record) -> Status {
+    VECTRON_ASSIGN_OR_RETURN(std::vector<NamedVector> vectors,
+                             store_->ReadVectors(key, record.header, {}, nullptr));
+    return visit({std::move(id), std::move(vectors), std::string(record.payload)});
+  });
+}
+
+Status SnapshotStore::ForEachIdSet(const std::function<Status(const std::string& name)>& visit_set,
+                                   const std::function<Status(PointId)>& visit_id) const {
+  const IdSetReader reader(&store_->database());
+  return reader.ForEachSet([&](const std::string& name, const IdSetInfo& set) -> Status {
+    VECTRON_RETURN_IF_ERROR(visit_set(name));
+    return reader.ForEachId(set, std::nullopt, [&](PointId id) -> StatusOr<bool> {
+      VECTRON_RETURN_IF_ERROR(visit_id(std::move(id)));
+      return true;
+    });
+  });
+}
+
+Status SnapshotStore::ForEachRecord(
+    const std::function<Status(PointId, std::string_view key, const RecordView&)>& visit) const {
+  VECTRON_ASSIGN_OR_RETURN(const StoreState state, store_->ReadState());
+  storage::IterateOptions options;
+  options.read.fill_cache = false;
+  const auto it = store_->database().NewIterator(Store::kPoints, std::move(options));
+  uint64_t count = 0;
+  for (it->SeekToFirst(); it->Valid(); it->Next(), ++count) {
+    VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key()));
+    if (!store_->description()->range.Contains(id.RingHash())) {
+      return Corruption("a point is outside the shard's hash range");
+    }
+    VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(it->value()));
+    VECTRON_RETURN_IF_ERROR(visit(std::move(id), it->key(), record));
+  }
+  VECTRON_RETURN_IF_ERROR(it->status());
+  if (count == state.hash.point_count) return OkStatus();
+  return Corruption(
+      fmt::format("the shard has {} points, but should have {}", count, state.hash.point_count));
+}
+
+}  // namespace vectron::shard
