@@ -48,6 +48,7 @@ class IdleWorker final : public cluster::WorkerApi {
   void Count(cluster::CountRequest, Callback<cluster::CountResponse>) override {}
   void Aggregate(cluster::AggregationRequest, Callback<cluster::AggregationResponse>) override {}
   void Mark(cluster::MarkRequest, Callback<cluster::MarkResult>) override {}
+  void TransferFiles(cluster::TransferRequest, Callback<cluster::TransferResponse>) override {}
   void Compact(cluster::CompactRequest, Callback<cluster::CompactResult>) override {}
   void Verify(cluster::VerifyRequest, Callback<cluster::ContentHash>) override {}
 };

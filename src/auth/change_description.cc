@@ -76,6 +76,9 @@ struct ChangeDescriber {
   std::string operator()(const cluster::RevokeApiKey& change) const {
     return fmt::format("revoke API key {}", change.name);
   }
+  std::string operator()(const cluster::PublishCollection& change) const {
+    return fmt::format("publish restored collection {}", change.name);
+  }
 };
 
 }  // namespace

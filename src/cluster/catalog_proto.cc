@@ -313,4 +313,23 @@ StatusOr<ApiKey> FromProto(const pb::ApiKey& in) {
   return key;
 }
 
+void ToProto(const PublishCollection& change, pb::PublishCollection* out) {
+  out->set_staging_name(change.staging_name);
+  out->set_id(change.id.value());
+  out->set_name(change.name);
+  out->set_metadata(change.attributes.metadata);
+  out->set_strict_mode(change.attributes.strict_mode);
+  for (const std::string& alias : change.aliases) out->add_aliases(alias);
+  out->set_replace(change.replace);
+}
+
+PublishCollection FromProto(const pb::PublishCollection& in) {
+  return {.staging_name = in.staging_name(),
+          .id = CollectionId(in.id()),
+          .name = in.name(),
+          .attributes = {in.metadata(), in.strict_mode()},
+          .aliases = {in.aliases().begin(), in.aliases().end()},
+          .replace = in.replace()};
+}
+
 }  // namespace vectron::cluster::catalog_proto

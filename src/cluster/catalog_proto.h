@@ -66,6 +66,9 @@ ChangeAliases FromProto(const pb::ChangeAliases& in);
 void ToProto(const ApiKey& key, pb::ApiKey* out);
 StatusOr<ApiKey> FromProto(const pb::ApiKey& in);
 
+void ToProto(const PublishCollection& change, pb::PublishCollection* out);
+PublishCollection FromProto(const pb::PublishCollection& in);
+
 // Write and read the fields that pb::Node and pb::RegisterNode have in common.
 template <typename Message>
 void DescribeNode(const NodeInfo& info, Message* out) {

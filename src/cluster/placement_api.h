@@ -379,11 +379,24 @@ struct RevokeApiKey {
 
   bool operator==(const RevokeApiKey&) const = default;
 };
+// Completes a restore: atomically gives a staging collection (IsStagingName) its name, its
+// attributes and those of `aliases` that are unused. Idempotent. Errors: COLLECTION_NOT_FOUND,
+// COLLECTION_EXISTS, INVALID_ARGUMENT, and UNSUPPORTED before feature::kBackups.
+struct PublishCollection {
+  std::string staging_name;
+  CollectionId id;  // Of the staging collection.
+  std::string name;
+  CollectionAttributes attributes;
+  std::vector<std::string> aliases;
+  bool replace = false;  // Drops an existing collection `name`, and takes over its aliases.
+
+  bool operator==(const PublishCollection&) const = default;
+};
 using ClusterChange =
     std::variant<SetReplicationFactor, MoveReplica, TransferLeadership, DrainNode, UndrainNode,
                  RemoveNode, AddPlacementMember, RemovePlacementMember, SetPayloadIndex,
                  RecoverShard, ChangeSettings, ChangeAliases, ForceDropCollection,
-                 ForceChangeAliases, CreateApiKey, RevokeApiKey>;
+                 ForceChangeAliases, CreateApiKey, RevokeApiKey, PublishCollection>;
 
 // The placement driver's interface for workers and gateways. placement::Placement implements it in
 // process, and a gRPC stub implements it for remote nodes. Thread-safe.

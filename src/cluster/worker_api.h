@@ -12,6 +12,7 @@
 #include "base/ids.h"
 #include "model/data_ops.h"
 #include "model/fence.h"
+#include "model/shard_file.h"
 
 namespace vectron::cluster {
 
@@ -181,6 +182,37 @@ struct CompactResult {
   uint64_t store_bytes = 0;  // Size after the compaction.
 };
 
+inline constexpr size_t kTransferChunkBytes = 1 << 20;
+
+// One step of copying a shard's files from or to a worker (ADR 61). The steps of a transfer must
+// not overlap. The worker forgets a transfer after an error, a restart or some idle minutes.
+struct TransferRequest {
+  enum class Step : uint8_t {
+    // Starts a transfer with a snapshot that has every acknowledged write. Served by any replica.
+    kExport = 1,
+    kRead = 2,         // Returns the next chunk of the exported file `path` from `offset`.
+    kBeginImport = 3,  // Starts a transfer without files.
+    kWrite = 4,        // Writes `data` to the file `path` at `offset`.
+    // Replaces the shard with the written snapshot, and ends the transfer. The shard must belong to
+    // a staging collection and must never have had another replica.
+    kImport = 5,
+    kEnd = 6,
+  };
+  ShardRoute route;       // Only the shard applies.
+  ReadOptions read;       // Only the deadline and the cancellation flag apply.
+  uint64_t transfer = 0;  // A random id that the caller chooses.
+  Step step = Step::kEnd;
+  std::string path = {};
+  uint64_t offset = 0;
+  std::string data = {};
+};
+
+struct TransferResponse {
+  uint64_t point_count = 0;      // For kExport and kImport.
+  std::vector<ShardFile> files;  // For kExport.
+  std::string data;              // For kRead. Empty at the end of the file.
+};
+
 // A worker's interface for gateways. worker::Worker implements it in process, and a gRPC stub
 // implements it for remote nodes. Thread-safe. A method may do the work on the caller's thread and
 // invoke the callback inline.
@@ -208,6 +240,8 @@ class WorkerApi {
   // by any replica, and may take minutes. Returns DISK_FULL if there is not enough free space to
   // rewrite the live data.
   virtual void Compact(CompactRequest request, Callback<CompactResult> done) = 0;
+  // kExport and kImport may take minutes. Adds the errors CORRUPTION, DISK_FULL and MEMORY_FULL.
+  virtual void TransferFiles(TransferRequest request, Callback<TransferResponse> done) = 0;
 };
 
 }  // namespace vectron::cluster

@@ -52,6 +52,10 @@ Status Normalize(cluster::ForceDropCollection* change) {
   return ValidateCollectionName(change->name);
 }
 
+Status Normalize(cluster::PublishCollection*) {
+  return InvalidArgument("only a restore can publish a collection");
+}
+
 Status Normalize(cluster::SetPayloadIndex* change) {
   VECTRON_ASSIGN_OR_RETURN(const PayloadPath path, PayloadPath::Parse(change->field));
   change->field = path.ToString();

@@ -176,6 +176,7 @@ void GatewayImpl::CreateCollection(cluster::CollectionSettings settings, Deadlin
                                    Callback<cluster::CollectionInfo> done) {
   auto reply = Metered(Operation::kCreateCollection, std::move(done));
   Status status = ValidateCollectionConfig(settings.config);
+  if (status.ok()) status = ValidateNewCollectionName(settings.config.name);
   if (status.ok()) status = CheckStrictMode(settings.attributes.strict_mode);
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
@@ -250,7 +251,9 @@ void GatewayImpl::ListCollections(Deadline deadline,
                   StatusOr<cluster::ClusterMapPtr> map) mutable {
     if (!map.ok()) return reply(map.status());
     std::vector<cluster::CollectionInfo> infos;
-    for (const auto& [name, info] : (*map)->collections) infos.push_back(info);
+    for (const auto& [name, info] : (*map)->collections) {
+      if (!IsStagingName(name)) infos.push_back(info);
+    }
     std::sort(infos.begin(), infos.end(),
               [](const auto& a, const auto& b) { return a.config.name < b.config.name; });
     reply(std::move(infos));

@@ -122,6 +122,11 @@ StatusOr<AdminPlan> PlanChange(const cluster::RevokeApiKey& change, const Cluste
   return AdminPlan{change, {}};
 }
 
+StatusOr<AdminPlan> PlanChange(const cluster::PublishCollection& change, const ClusterView& view) {
+  VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kBackups, view.catalog().cluster_version));
+  return AdminPlan{change, {}};
+}
+
 StatusOr<AdminPlan> PlanChange(const cluster::SetPayloadIndex& change, const ClusterView&) {
   SetPayloadIndex command = change;
   VECTRON_RETURN_IF_ERROR(PayloadPath::Parse(command.field).status());

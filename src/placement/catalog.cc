@@ -6,6 +6,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "base/check.h"
 #include "base/json_object.h"
 #include "placement/fencing.h"
 
@@ -364,6 +365,48 @@ StatusOr<CommandResult> Apply(const DropCollection& command, int64_t, Catalog* c
   const CommandResult result{found->second.id.value(), ++catalog->map_version};
   catalog->collections.erase(found);
   return result;
+}
+
+// Adds the valid candidates that are not in use as a name or an alias, up to the limit.
+void AddUnusedAliases(const std::vector<std::string>& candidates, const Catalog& catalog,
+                      cluster::CollectionInfo* info) {
+  AliasOwners owners = OwnersOf(catalog);
+  for (const std::string& alias : candidates) {
+    if (info->aliases.size() == cluster::kAliasesMax) break;
+    if (!ValidateNewCollectionName(alias).ok() || catalog.collections.contains(alias)) continue;
+    if (owners.emplace(alias, info->config.name).second) info->aliases.push_back(alias);
+  }
+  std::sort(info->aliases.begin(), info->aliases.end());
+}
+
+StatusOr<CommandResult> Apply(const PublishCollection& command, int64_t time_ms, Catalog* catalog) {
+  VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(command.name));
+  VECTRON_RETURN_IF_ERROR(CheckAttributes(command.attributes));
+  const auto existing = catalog->collections.find(command.name);
+  const bool exists = existing != catalog->collections.end();
+  if (exists && existing->second.id == command.id) {
+    return CommandResult{command.id.value(), catalog->map_version};  // a retry
+  }
+  const auto staging = catalog->collections.find(command.staging_name);
+  if (!IsStagingName(command.staging_name) || staging == catalog->collections.end() ||
+      staging->second.id != command.id) {
+    return CollectionNotFound(command.staging_name);
+  }
+  if (exists && !command.replace) {
+    return MakeError(Reason::kCollectionExists,
+                     fmt::format("collection '{}' already exists", command.name));
+  }
+  if (OwnersOf(*catalog).contains(command.name)) {
+    return InvalidArgument(fmt::format("'{}' is an alias of another collection", command.name));
+  }
+  cluster::CollectionInfo info = std::move(catalog->collections.extract(staging).mapped());
+  info.config.name = command.name;
+  info.attributes = command.attributes;
+  info.aliases = exists ? existing->second.aliases : std::vector<std::string>();
+  VECTRON_CHECK_OK(Apply(DropCollection{command.name}, time_ms, catalog));
+  const auto published = catalog->collections.emplace(command.name, std::move(info)).first;
+  AddUnusedAliases(command.aliases, *catalog, &published->second);
+  return CommandResult{command.id.value(), ++catalog->map_version};
 }
 
 StatusOr<CommandResult> Apply(const SetReplicationFactor& command, int64_t, Catalog* catalog) {

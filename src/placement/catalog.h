@@ -174,6 +174,7 @@ struct AbortChanges {
 using cluster::ChangeAliases;
 using cluster::ChangeSettings;
 using cluster::CreateApiKey;
+using cluster::PublishCollection;
 using cluster::RevokeApiKey;
 using cluster::SetPayloadIndex;
 
@@ -181,7 +182,8 @@ struct Command {
   int64_t time_ms = 0;  // wall time at the proposer
   std::variant<InitCluster, RegisterNode, SetNodeState, CreateCollection, DropCollection,
                SetReplicationFactor, ChangePlacement, UpdateReplicas, SetPayloadIndex, RecoverShard,
-               ChangeSettings, ChangeAliases, RaiseFences, AbortChanges, CreateApiKey, RevokeApiKey>
+               ChangeSettings, ChangeAliases, RaiseFences, AbortChanges, CreateApiKey, RevokeApiKey,
+               PublishCollection>
       body;
   // If set, the command fails with STALE_EPOCH unless these are exactly the fences that it needs;
   // success clears their collections' marks. A change of settings raises the fence once more.

@@ -180,6 +180,12 @@ void Encode(const ChangeAliases& command, pb::Command* out) {
 
 StatusOr<ChangeAliases> Decode(const pb::ChangeAliases& in) { return FromProto(in); }
 
+void Encode(const PublishCollection& command, pb::Command* out) {
+  ToProto(command, out->mutable_publish_collection());
+}
+
+StatusOr<PublishCollection> Decode(const pb::PublishCollection& in) { return FromProto(in); }
+
 void Encode(const RaiseFences& command, pb::Command* out) {
   pb::RaiseFences* body = out->mutable_raise_fences();
   for (const auto& [collection, scope] : command.scopes) {
@@ -273,6 +279,8 @@ Status DecodeBody(const pb::Command& in, Command* command) {
     case pb::Command::kRevokeApiKey:
       command->body = RevokeApiKey{in.revoke_api_key()};
       return OkStatus();
+    case pb::Command::kPublishCollection:
+      return DecodeInto(in.publish_collection(), command);
     case pb::Command::COMMAND_NOT_SET:
       break;
   }

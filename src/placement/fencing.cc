@@ -22,9 +22,10 @@ FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
 FenceScopes RequiredFences(const Catalog& before, const Catalog& after) {
   FenceScopes scopes;
   for (const auto& [name, info] : before.collections) {
+    if (IsStagingName(name)) continue;  // No client uses it.
     const auto kept = after.collections.find(name);
-    const FenceScope scope =
-        kept == after.collections.end() ? FenceScope::kAll : ScopeOfChange(info, kept->second);
+    const bool is_gone = kept == after.collections.end() || kept->second.id != info.id;
+    const FenceScope scope = is_gone ? FenceScope::kAll : ScopeOfChange(info, kept->second);
     if (scope != FenceScope::kNone) scopes[name] = scope;
   }
   return scopes;

@@ -102,5 +102,28 @@ TEST_F(FencingTest, LateCommandsOfAnAbortedChangeHaveNoEffect) {
   EXPECT_EQ(Commit(DropCollection{"blue"}, current), OkStatus());
 }
 
+TEST_F(FencingTest, PublishingARestoreFencesOnlyTheCollectionThatItReplaces) {
+  const std::string staging = MakeStagingName(1);
+  testing::Must({1, CreateCollection{testing::Config(staging), {{NodeId(1)}}}}, &catalog_);
+  const CollectionId id = catalog_.collections.at(staging).id;
+  EXPECT_TRUE(Needs(DropCollection{staging}).empty());
+  EXPECT_TRUE(Needs(PublishCollection{staging, id, "red"}).empty());
+  EXPECT_EQ(ReasonOf(Commit(PublishCollection{staging, id, "live"})), Reason::kInvalidArgument);
+  PublishCollection publish{staging, id, "blue", {}, {"new", "green", "blue", "new"}};
+  EXPECT_EQ(ReasonOf(Commit(publish)), Reason::kCollectionExists);
+
+  publish.replace = true;
+  ASSERT_EQ(Needs(publish), all_);
+  ASSERT_EQ(Commit(publish, Raise(all_)), OkStatus());
+  EXPECT_FALSE(catalog_.collections.contains(staging));
+  EXPECT_EQ(catalog_.collections.at("blue").id, id);
+  EXPECT_EQ(catalog_.collections.at("blue").aliases, (std::vector<std::string>{"live", "new"}));
+  EXPECT_EQ(catalog_.tombstones.size(), 1u);
+
+  const uint64_t version = catalog_.map_version;
+  EXPECT_EQ(Commit(publish, FenceVersions()), OkStatus());
+  EXPECT_EQ(catalog_.map_version, version);
+}
+
 }  // namespace
 }  // namespace vectron::placement

@@ -47,6 +47,11 @@ class Planner {
         options_(options),
         selector_(view, {options.replicas_per_worker_max, options.joining_per_node_max}) {
     for (const Pin& pin : pins) pinned_.insert(GroupOf(pin.shard));
+    // Moving a shard would fail the restore that is about to fill it.
+    for (const Group& group : view.groups()) {
+      if (!group.is_placement() && IsStagingName(group.collection->config.name))
+        pinned_.insert(group.group);
+    }
   }
 
   Plan Run() {

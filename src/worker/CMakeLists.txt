@@ -3,6 +3,7 @@ vectron_library(vectron_worker
     cluster_link.cc
     compaction_schedule.cc
     compactor.cc
+    file_transfers.cc
     index_threads.cc
     membership_reconciler.cc
     replica_directories.cc

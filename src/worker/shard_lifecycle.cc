@@ -297,6 +297,42 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
       desired.info, key.replica, desired.collection, std::move(shard), desired.index_filter});
 }
 
+Status ShardLifecycle::Import(ShardId shard, const std::string& dir) {
+  HostedShardPtr hosted;
+  {
+    MutexLock lock(mutex_);
+    hosted = environment_.table->Find(shard);
+    // Another replica would keep entries of the log that is about to be replaced.
+    if (hosted == nullptr || !IsStagingName(hosted->collection->name) ||
+        hosted->info.epoch.conf_version != 1 || hosted->info.replicas.size() != 1) {
+      return MakeError(Reason::kUnavailable, "the shard was moved or dropped during the restore");
+    }
+    entries_.at({shard, hosted->replica}).state = State::kOpening;
+    RemoveFromTable({shard, hosted->replica});
+  }
+  const Status status = RestartFromSnapshot(*hosted, dir);
+  MutexLock lock(mutex_);
+  Entry& entry = entries_.at({shard, hosted->replica});
+  entry.state = status.ok() ? State::kServing : State::kFailed;
+  entry.failure = status;
+  if (status.ok()) environment_.table->Put(hosted);
+  AdvanceShard(shard);  // the map may have changed in the meantime
+  return status;
+}
+
+Status ShardLifecycle::RestartFromSnapshot(const HostedShard& hosted, const std::string& dir) {
+  VECTRON_RETURN_IF_ERROR(environment_.host->DestroyGroup(hosted.group()));
+  VECTRON_RETURN_IF_ERROR(hosted.shard->RestoreSnapshot(dir));
+  if (!hosted.shard->Serveable()) return Corruption("the snapshot's index is older than its store");
+  consensus::GroupOptions group;
+  group.group = hosted.group();
+  group.self = hosted.replica;
+  group.tenant = TenantOf(hosted.collection->name);
+  group.initial_members = DesiredMembers(hosted.info);
+  group.start_index = hosted.shard->AppliedIndex();
+  return environment_.host->StartGroup(group, hosted.shard);
+}
+
 void ShardLifecycle::Fail(ShardId shard, const Status& error) {
   MutexLock lock(mutex_);
   const HostedShardPtr hosted = environment_.table->Find(shard);
@@ -461,6 +497,7 @@ Status ShardLifecycle::CheckAllServing(bool ignore_stuck) const {
   }
   for (const auto& [key, entry] : entries_) {
     if (!entry.desired.has_value() || entry.state == State::kServing) continue;
+    if (IsStagingName(entry.desired->collection->name)) continue;
     if (!entry.failure.ok()) {
       const Status error =
           Annotate(entry.failure, fmt::format("shard {} cannot serve", key.shard.value()));

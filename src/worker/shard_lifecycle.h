@@ -72,6 +72,12 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void Resume(const cluster::ClusterMapPtr& map);
   bool HasResumed() const;
 
+  // Replaces the data and the log of a staging collection's shard with the snapshot in `dir`.
+  // Blocks. Returns UNAVAILABLE unless this is the only replica that the shard ever had. After any
+  // other error or a crash, the replica stays failed until its collection is dropped. Must not
+  // overlap with Stop.
+  Status Import(ShardId shard, const std::string& dir);
+
   // Removes a serving shard from the table because it is corrupt or its group stopped. A corrupt
   // shard stays failed until the next restart. After other errors, the shard is reopened.
   void Fail(ShardId shard, const Status& error);
@@ -162,6 +168,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // Returns an error if the replica can be neither reopened nor safely created from what is on
   // disk.
   Status CheckLocalState(const ReplicaKey& key, const DesiredState& desired, bool has_log) const;
+  Status RestartFromSnapshot(const HostedShard& hosted, const std::string& dir);
   void Destroy(const ReplicaKey& key);
   // Deletes the directory once the shard is no longer in use.
   void DeleteFiles(const ReplicaKey& key);

@@ -14,6 +14,7 @@
 #include "worker/admission_control.h"
 #include "worker/cluster_link.h"
 #include "worker/compactor.h"
+#include "worker/file_transfers.h"
 #include "worker/index_threads.h"
 #include "worker/membership_reconciler.h"
 #include "worker/request_handler.h"
@@ -78,6 +79,10 @@ class WorkerImpl final : public Worker {
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) override {
     handler_->Verify(request, std::move(done));
   }
+  void TransferFiles(cluster::TransferRequest request,
+                     Callback<cluster::TransferResponse> done) override {
+    transfers_->Serve(std::move(request), std::move(done));
+  }
 
  private:
   void Shutdown(Deadline deadline, ShardLifecycle::StopMode mode);
@@ -113,6 +118,7 @@ class WorkerImpl final : public Worker {
   const std::shared_ptr<MembershipReconciler> reconciler_;
   std::shared_ptr<ClusterLink> link_;
   std::shared_ptr<RequestHandler> handler_;
+  std::unique_ptr<FileTransfers> transfers_;
 };
 
 storage::SharedResources::Options ResourceOptions(const WorkerOptions& options) {
@@ -189,11 +195,16 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
   handler.metrics = &metrics_;
   handler.tracker = tracker_;
   handler_ = std::make_shared<RequestHandler>(options.limits, handler);
+  transfers_ = std::make_unique<FileTransfers>(
+      FileTransfers::Options{options.dir + "-transfers", options.disk_reserve_bytes},
+      FileTransfers::Environment{environment.clock, environment.host, &table_, lifecycle_.get(),
+                                 resources_, tracker_});
 }
 
 Status WorkerImpl::Begin() {
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   VECTRON_RETURN_IF_ERROR(lifecycle_->Scan());
+  VECTRON_RETURN_IF_ERROR(transfers_->Start());
   admission_->RefreshDiskSpace();
   link_->Start();
   ScheduleMaintenance();
@@ -229,6 +240,7 @@ Status WorkerImpl::Settled() const {
 }
 
 Status WorkerImpl::Check(const HostedShard& hosted) const {
+  if (IsStagingName(hosted.collection->name)) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const consensus::GroupStatus group,
                            environment_.host->GetStatus(hosted.group()));
   const std::string name = fmt::format("shard {}", hosted.info.id.value());
@@ -258,6 +270,7 @@ void WorkerImpl::RunMaintenance() {
   admission_->RefreshDiskSpace();
   if (environment_.clock->Now() >= next_shard_maintenance_) MaintainShards();
   scrubber_.Tick();
+  transfers_->Tick();
 }
 
 void WorkerImpl::MaintainShards() {
@@ -283,6 +296,7 @@ void WorkerImpl::MaintainShards() {
 void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   if (stopped_.exchange(true)) return;
   compactor_.Stop();
+  transfers_->Stop();
   const bool drained = tracker_->CloseAndWait(*environment_.clock, deadline);
   if (!drained && mode == ShardLifecycle::StopMode::kMakeDurable) {
     VECTRON_LOG_WARN("worker: stopping with requests still in flight");

@@ -33,7 +33,9 @@ struct WorkerOptions {
   cluster::Labels labels;
   VersionRange versions = kSupportedVersions;
 
-  std::string dir;  // Holds one subdirectory per replica. Created if missing.
+  // Holds one subdirectory per replica. Created if missing. The temporary files of backups and
+  // restores go to a sibling with the suffix "-transfers".
+  std::string dir;
 
   Limits limits;
 

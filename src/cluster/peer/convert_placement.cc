@@ -151,6 +151,9 @@ struct ClusterChangeWriter {
     catalog_proto::ToProto(change.key, out->mutable_create_api_key());
   }
   void operator()(const RevokeApiKey& change) const { out->set_revoke_api_key(change.name); }
+  void operator()(const PublishCollection& change) const {
+    catalog_proto::ToProto(change, out->mutable_publish_collection());
+  }
 
   peer::ClusterChange* out;
 };
@@ -196,6 +199,8 @@ StatusOr<ClusterChange> ReadClusterChange(const peer::ClusterChange& in) {
     }
     case Message::kRevokeApiKey:
       return RevokeApiKey{in.revoke_api_key()};
+    case Message::kPublishCollection:
+      return catalog_proto::FromProto(in.publish_collection());
     case Message::CHANGE_NOT_SET:
       break;
   }

@@ -23,15 +23,14 @@ using vectron::testing::Same;
 template <typename T>
 class RoundTripTest : public ::testing::Test {};
 
-using Types =
-    ::testing::Types<WriteRequest, WriteResult, SearchRequest, SearchResponse, GetRequest,
-                     GetResponse, ScrollRequest, ScrollResponse, CountRequest, CountResponse,
-                     AggregationRequest, AggregationResponse, MarkRequest, MarkResult,
-                     CompactRequest, CompactResult, VerifyRequest, ContentHash, ForwardRequest,
-                     ForwardResponse, CollectionSettings, CollectionInfo, ClusterMapPtr,
-                     ClusterChange, RegisterRequest, RegisterResponse, HeartbeatRequest,
-                     HeartbeatResponse, ClusterStatus, std::string, uint64_t, bool, ProcessHello,
-                     StreamHello, MessageFrame, SnapshotOffer, SnapshotProgress, SnapshotChunk>;
+using Types = ::testing::Types<
+    WriteRequest, WriteResult, SearchRequest, SearchResponse, GetRequest, GetResponse,
+    ScrollRequest, ScrollResponse, CountRequest, CountResponse, AggregationRequest,
+    AggregationResponse, MarkRequest, MarkResult, CompactRequest, CompactResult, TransferRequest,
+    TransferResponse, VerifyRequest, ContentHash, ForwardRequest, ForwardResponse,
+    CollectionSettings, CollectionInfo, ClusterMapPtr, ClusterChange, RegisterRequest,
+    RegisterResponse, HeartbeatRequest, HeartbeatResponse, ClusterStatus, std::string, uint64_t,
+    bool, ProcessHello, StreamHello, MessageFrame, SnapshotOffer, SnapshotProgress, SnapshotChunk>;
 TYPED_TEST_SUITE(RoundTripTest, Types);
 
 TYPED_TEST(RoundTripTest, PreservesEveryField) {

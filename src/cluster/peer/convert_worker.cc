@@ -673,4 +673,45 @@ Status FromProto(const peer::CompactResult& message, CompactResult* out) {
   return OkStatus();
 }
 
+void ToProto(const TransferRequest& value, peer::TransferRequest* out) {
+  PackRead(value, out);
+  out->set_transfer(value.transfer);
+  out->set_step(static_cast<uint32_t>(value.step));
+  out->set_path(value.path);
+  out->set_offset(value.offset);
+  out->set_data(value.data);
+}
+
+Status FromProto(const peer::TransferRequest& message, TransferRequest* out) {
+  if (message.step() == 0 || message.step() > static_cast<uint32_t>(TransferRequest::Step::kEnd)) {
+    return InvalidArgument("unknown step of a file transfer");
+  }
+  out->transfer = message.transfer();
+  out->step = static_cast<TransferRequest::Step>(message.step());
+  out->path = message.path();
+  out->offset = message.offset();
+  out->data = message.data();
+  return UnpackRead(message, out);
+}
+
+void ToProto(const TransferResponse& value, peer::TransferResponse* out) {
+  out->set_point_count(value.point_count);
+  for (const ShardFile& file : value.files) {
+    peer::TransferResponse::File* message = out->add_files();
+    message->set_path(file.path);
+    message->set_size_bytes(file.size_bytes);
+    message->set_sha256(file.sha256);
+  }
+  out->set_data(value.data);
+}
+
+Status FromProto(const peer::TransferResponse& message, TransferResponse* out) {
+  out->point_count = message.point_count();
+  for (const peer::TransferResponse::File& file : message.files()) {
+    out->files.push_back({file.path(), file.size_bytes(), file.sha256()});
+  }
+  out->data = message.data();
+  return OkStatus();
+}
+
 }  // namespace vectron::cluster

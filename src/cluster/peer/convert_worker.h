@@ -29,6 +29,8 @@ VECTRON_DECLARE_PROTO(VerifyRequest, peer::VerifyRequest);
 VECTRON_DECLARE_PROTO(ContentHash, peer::ContentHash);
 VECTRON_DECLARE_PROTO(CompactRequest, peer::CompactRequest);
 VECTRON_DECLARE_PROTO(CompactResult, peer::CompactResult);
+VECTRON_DECLARE_PROTO(TransferRequest, peer::TransferRequest);
+VECTRON_DECLARE_PROTO(TransferResponse, peer::TransferResponse);
 VECTRON_DECLARE_PROTO(ShardStats, peer::ShardStats);
 
 }  // namespace vectron::cluster

@@ -17,6 +17,7 @@ WorkerService::WorkerService(const HelloService* hello)
   Add("Compact", &WorkerApi::Compact);
   Add("Mark", &WorkerApi::Mark);
   Add("Verify", &WorkerApi::Verify);
+  Add("TransferFiles", &WorkerApi::TransferFiles);
 }
 
 template <typename Request, typename Response>

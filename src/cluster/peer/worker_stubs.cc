@@ -41,6 +41,9 @@ class WorkerStubs::Stub final : public WorkerApi {
   void Verify(VerifyRequest request, Callback<ContentHash> done) override {
     Read("/vectron.peer.Worker/Verify", request, std::move(done));
   }
+  void TransferFiles(TransferRequest request, Callback<TransferResponse> done) override {
+    Read("/vectron.peer.Worker/TransferFiles", request, std::move(done));
+  }
 
  private:
   template <typename Request, typename Response>

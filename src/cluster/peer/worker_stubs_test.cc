@@ -64,6 +64,10 @@ class FakeWorker final : public WorkerApi {
     mark = request;
     done(mark_result);
   }
+  void TransferFiles(TransferRequest request, Callback<TransferResponse> done) override {
+    transfer = request;
+    Respond(request.read, transfer_response, std::move(done));
+  }
   void Compact(CompactRequest request, Callback<CompactResult> done) override {
     compact = request;
     Respond(request.read, compact_result, std::move(done));
@@ -94,6 +98,7 @@ class FakeWorker final : public WorkerApi {
   AggregationRequest aggregation;
   MarkRequest mark;
   CompactRequest compact;
+  TransferRequest transfer;
   VerifyRequest verify;
   WriteResult write_result = AnyValue<WriteResult>(1);
   SearchResponse search_response = AnyValue<SearchResponse>(2);
@@ -103,6 +108,7 @@ class FakeWorker final : public WorkerApi {
   AggregationResponse aggregation_response = AnyValue<AggregationResponse>(6);
   MarkResult mark_result = AnyValue<MarkResult>(6);
   CompactResult compact_result = AnyValue<CompactResult>(8);
+  TransferResponse transfer_response = AnyValue<TransferResponse>(9);
   ContentHash content_hash = AnyValue<ContentHash>(7);
 
  private:
@@ -195,6 +201,8 @@ TEST_F(WorkerStubsTest, EveryMethodRoundTrips) {
         worker_.aggregation_response);
   check(&WorkerApi::Mark, AnyValue<MarkRequest>(16), worker_.mark, worker_.mark_result);
   check(&WorkerApi::Compact, AnyValue<CompactRequest>(18), worker_.compact, worker_.compact_result);
+  check(&WorkerApi::TransferFiles, AnyValue<TransferRequest>(19), worker_.transfer,
+        worker_.transfer_response);
   check(&WorkerApi::Verify, AnyValue<VerifyRequest>(17), worker_.verify, worker_.content_hash);
 }
 

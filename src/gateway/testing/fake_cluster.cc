@@ -114,6 +114,10 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     done(result);
   }
 
+  void TransferFiles(cluster::TransferRequest, Callback<cluster::TransferResponse> done) override {
+    done(MakeError(Reason::kUnsupported, "the fake worker has no files"));
+  }
+
   void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done) override {
     StatusOr<cluster::CompactResult> result = cluster::CompactResult();
     {

@@ -1,0 +1,265 @@
+#include "worker/file_transfers.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <system_error>
+#include <utility>
+#include <vector>
+
+#include "base/atomic_file.h"
+#include "base/logging.h"
+#include "base/responder.h"
+#include "base/sha256.h"
+#include "shard/snapshot_store.h"
+#include "storage/file.h"
+#include "storage/files.h"
+#include "worker/request_handler.h"
+
+namespace vectron::worker {
+namespace {
+
+using TransferStep = cluster::TransferRequest::Step;
+
+constexpr size_t kTransferCountMax = 64;
+// An export's deadline is sized for a large shard. A replica without a quorum should fail sooner.
+constexpr std::chrono::seconds kExportReadIndexTimeout{5};
+
+// Returns the sorted relative paths of all files under `dir`.
+StatusOr<std::vector<std::string>> ListFilesUnder(const std::string& dir) {
+  std::vector<std::string> paths;
+  std::error_code error;
+  for (std::filesystem::recursive_directory_iterator it(dir, error), end; !error && it != end;
+       it.increment(error)) {
+    const bool is_file = it->is_regular_file(error);
+    if (error) break;
+    if (is_file) paths.push_back(it->path().lexically_relative(dir).string());
+  }
+  if (error) return Internal(fmt::format("cannot list {}: {}", dir, error.message()));
+  std::sort(paths.begin(), paths.end());
+  return paths;
+}
+
+}  // namespace
+
+struct FileTransfers::Call {
+  RequestTracker::Ticket ticket;
+  cluster::TransferRequest request;
+  Responder<cluster::TransferResponse> respond;
+};
+
+FileTransfers::FileTransfers(Options options, Environment environment)
+    : options_(std::move(options)),
+      environment_(std::move(environment)),
+      pool_({.name = "transfer",
+             .thread_count = 2,
+             .queue_count_max = kTransferCountMax,
+             .priority = ThreadPriority::kBackground}) {}
+
+Status FileTransfers::Start() { return storage::RemoveTree(options_.dir); }
+
+void FileTransfers::Stop() {
+  stopping_ = true;
+  pool_.Stop();
+}
+
+void FileTransfers::Serve(cluster::TransferRequest request,
+                          Callback<cluster::TransferResponse> done) {
+  RequestTracker::Ticket ticket = environment_.tracker->Enter();
+  if (!ticket) return done(ShuttingDown());
+  const auto call = std::make_shared<Call>(
+      Call{std::move(ticket), std::move(request), Responder(std::move(done))});
+  if (call->request.step != TransferStep::kExport) return Submit(call);
+  const StatusOr<HostedShardPtr> hosted = FindShard(call->request.route.shard);
+  if (!hosted.ok()) return call->respond(hosted.status());
+  environment_.host->ReadIndex((*hosted)->group(),
+                               environment_.clock->Now() + kExportReadIndexTimeout,
+                               [this, call](const StatusOr<LogIndex>& index) {
+                                 if (!index.ok()) return call->respond(index.status());
+                                 call->request.read.min_index = *index;
+                                 Submit(call);
+                               });
+}
+
+void FileTransfers::Submit(const std::shared_ptr<Call>& call) {
+  const bool submitted = pool_.TrySubmit([this, call] {
+    cluster::TransferResponse response;
+    const Status status = Run(call->request, &response);
+    if (!status.ok()) return call->respond(status);
+    call->respond(std::move(response));
+  });
+  if (submitted) return;
+  call->respond(stopping_ ? ShuttingDown()
+                          : MakeError(Reason::kOverloaded, "too many file transfers are queued"));
+}
+
+Status FileTransfers::Run(const cluster::TransferRequest& request,
+                          cluster::TransferResponse* response) {
+  {
+    MutexLock lock(mutex_);
+    if (!transfers_.contains(request.transfer)) {
+      if (request.step == TransferStep::kEnd) return OkStatus();
+      if (request.step != TransferStep::kExport && request.step != TransferStep::kBeginImport) {
+        return MakeError(Reason::kUnavailable,
+                         "the file transfer was lost, because the node restarted or it timed out");
+      }
+      if (transfers_.size() >= kTransferCountMax) {
+        return MakeError(Reason::kOverloaded, "too many file transfers are in progress");
+      }
+    }
+    ++transfers_[request.transfer].running_count;
+  }
+  const Status status = Execute(request, response);
+  {
+    MutexLock lock(mutex_);
+    Transfer& transfer = transfers_.at(request.transfer);
+    --transfer.running_count;
+    transfer.last_used = environment_.clock->Now();
+    transfer.is_ended |=
+        !status.ok() || request.step == TransferStep::kImport || request.step == TransferStep::kEnd;
+  }
+  RemoveFinished();
+  return status;
+}
+
+Status FileTransfers::Execute(const cluster::TransferRequest& request,
+                              cluster::TransferResponse* response) {
+  VECTRON_RETURN_IF_ERROR(CheckActive(request));
+  switch (request.step) {
+    case TransferStep::kExport:
+      return Export(request, response);
+    case TransferStep::kRead:
+      return Read(request, &response->data);
+    case TransferStep::kBeginImport:
+      return MakeDirectories(DirOf(request.transfer));
+    case TransferStep::kWrite:
+      return Write(request);
+    case TransferStep::kImport:
+      return Import(request, response);
+    case TransferStep::kEnd:
+      return OkStatus();
+  }
+  return InvalidArgument("unknown step of a file transfer");
+}
+
+Status FileTransfers::Export(const cluster::TransferRequest& request,
+                             cluster::TransferResponse* response) {
+  const std::string dir = DirOf(request.transfer);
+  VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
+  {
+    VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
+    // The store's files are hard-linked, but the index is written anew.
+    VECTRON_RETURN_IF_ERROR(storage::RequireFreeSpace(
+        options_.dir, hosted->shard->Stats().index_bytes + options_.disk_reserve_bytes));
+    VECTRON_ASSIGN_OR_RETURN(const shard::StateHash saved, hosted->shard->ExportSnapshot(dir));
+    if (saved.index < request.read.min_index) {
+      return MakeError(Reason::kUnavailable, "the replica was reopened during the export");
+    }
+    response->point_count = saved.point_count;
+    // Otherwise, a corrupt file would get a valid hash, and only a restore would find out.
+    VECTRON_RETURN_IF_ERROR(hosted->shard->VerifyFiles([&] { return CheckActive(request); }));
+  }
+  VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> paths, ListFilesUnder(dir));
+  for (std::string& path : paths) {
+    VECTRON_ASSIGN_OR_RETURN(response->files.emplace_back(), HashFile(request, std::move(path)));
+  }
+  return OkStatus();
+}
+
+StatusOr<ShardFile> FileTransfers::HashFile(const cluster::TransferRequest& request,
+                                            std::string path) const {
+  VECTRON_ASSIGN_OR_RETURN(const storage::File file,
+                           storage::File::OpenForReading(DirOf(request.transfer) + "/" + path));
+  std::string buffer(cluster::kTransferChunkBytes, '\0');
+  Sha256 hash;
+  for (uint64_t offset = 0;;) {
+    VECTRON_RETURN_IF_ERROR(CheckActive(request));
+    VECTRON_ASSIGN_OR_RETURN(const size_t count, file.ReadAt(offset, buffer));
+    if (count == 0) return ShardFile{std::move(path), offset, hash.FinishHex()};
+    hash.Update({buffer.data(), count});
+    offset += count;
+  }
+}
+
+Status FileTransfers::Read(const cluster::TransferRequest& request, std::string* data) const {
+  VECTRON_RETURN_IF_ERROR(ValidateShardFilePath(request.path));
+  VECTRON_ASSIGN_OR_RETURN(
+      const storage::File file,
+      storage::File::OpenForReading(DirOf(request.transfer) + "/" + request.path));
+  data->resize(cluster::kTransferChunkBytes);
+  VECTRON_ASSIGN_OR_RETURN(const size_t count, file.ReadAt(request.offset, *data));
+  data->resize(count);
+  return OkStatus();
+}
+
+Status FileTransfers::Write(const cluster::TransferRequest& request) const {
+  VECTRON_RETURN_IF_ERROR(ValidateShardFilePath(request.path));
+  VECTRON_RETURN_IF_ERROR(
+      storage::RequireFreeSpace(options_.dir, request.data.size() + options_.disk_reserve_bytes));
+  const std::filesystem::path path = DirOf(request.transfer) + "/" + request.path;
+  if (request.offset == 0) VECTRON_RETURN_IF_ERROR(MakeDirectories(path.parent_path()));
+  VECTRON_ASSIGN_OR_RETURN(const storage::File file, storage::File::OpenForWriting(path));
+  return file.WriteAt(request.offset, request.data);
+}
+
+Status FileTransfers::Import(const cluster::TransferRequest& request,
+                             cluster::TransferResponse* response) {
+  const std::string dir = DirOf(request.transfer);
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> paths, ListFilesUnder(dir));
+  for (const std::string& path : paths) {
+    VECTRON_ASSIGN_OR_RETURN(const storage::File file,
+                             storage::File::OpenForWriting(dir + "/" + path));
+    VECTRON_RETURN_IF_ERROR(file.Sync());
+  }
+  VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
+  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<shard::SnapshotStore> store,
+                           shard::SnapshotStore::Open(dir, hosted->shard->options().description,
+                                                      environment_.resources));
+  VECTRON_RETURN_IF_ERROR(store->PrepareForImport());
+  store.reset();
+  VECTRON_RETURN_IF_ERROR(CheckActive(request));
+  VECTRON_RETURN_IF_ERROR(environment_.lifecycle->Import(request.route.shard, dir));
+  response->point_count = hosted->shard->Stats().point_count;
+  return OkStatus();
+}
+
+void FileTransfers::Tick() {
+  MutexLock lock(mutex_);
+  if (transfers_.empty() || pool_.QueueLength() > 0) return;
+  // If this fails, the next tick tries again.
+  static_cast<void>(pool_.TrySubmit([this] { RemoveFinished(); }));
+}
+
+void FileTransfers::RemoveFinished() {
+  std::vector<uint64_t> finished;
+  {
+    MutexLock lock(mutex_);
+    const TimePoint idle_since = environment_.clock->Now() - options_.idle_timeout;
+    for (const auto& [id, transfer] : transfers_) {
+      const bool is_finished = transfer.is_ended || transfer.last_used < idle_since;
+      if (is_finished && transfer.running_count == 0) finished.push_back(id);
+    }
+    for (const uint64_t id : finished) transfers_.erase(id);
+  }
+  for (const uint64_t id : finished) {
+    const Status removed = storage::RemoveTree(DirOf(id));
+    if (!removed.ok()) VECTRON_LOG_WARN("worker: {}", removed.ToString());
+  }
+}
+
+Status FileTransfers::CheckActive(const cluster::TransferRequest& request) const {
+  return stopping_ ? ShuttingDown() : CheckReadActive(request.read, environment_.clock->Now());
+}
+
+StatusOr<HostedShardPtr> FileTransfers::FindShard(ShardId shard) const {
+  HostedShardPtr hosted = environment_.table->Find(shard);
+  if (hosted == nullptr) return environment_.lifecycle->NotServingError(shard);
+  return hosted;
+}
+
+std::string FileTransfers::DirOf(uint64_t transfer) const {
+  return fmt::format("{}/{:016x}", options_.dir, transfer);
+}
+
+}  // namespace vectron::worker

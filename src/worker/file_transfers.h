@@ -1,0 +1,85 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/mutex.h"
+#include "base/thread_pool.h"
+#include "cluster/worker_api.h"
+#include "consensus/host.h"
+#include "storage/shared_resources.h"
+#include "worker/request_tracker.h"
+#include "worker/shard_lifecycle.h"
+#include "worker/shard_table.h"
+
+namespace vectron::worker {
+
+// Serves WorkerApi::TransferFiles: exports snapshots of replicas for backups, and imports them for
+// restores (ADR 61). Each transfer has a temporary directory. It is removed when the caller ends
+// the transfer, when the transfer has been idle for a while, and at the next startup.
+//
+// Thread-safe. The work runs on low-priority threads of its own.
+class FileTransfers {
+ public:
+  struct Options {
+    std::string dir;  // On the replicas' file system, so that files can be hard-linked.
+    uint64_t disk_reserve_bytes = 0;
+    std::chrono::milliseconds idle_timeout{300'000};
+  };
+  // Raw pointers are not owned.
+  struct Environment {
+    const Clock* clock = nullptr;
+    consensus::Host* host = nullptr;
+    const ShardTable* table = nullptr;
+    ShardLifecycle* lifecycle = nullptr;
+    std::shared_ptr<storage::SharedResources> resources;
+    std::shared_ptr<RequestTracker> tracker;
+  };
+
+  FileTransfers(Options options, Environment environment);
+
+  // Removes the files of an earlier run.
+  Status Start();
+  void Serve(cluster::TransferRequest request, Callback<cluster::TransferResponse> done);
+  // Starts to remove idle transfers. Call about once a second.
+  void Tick();
+  // Aborts the work in progress and waits for it.
+  void Stop();
+
+ private:
+  struct Call;
+  struct Transfer {
+    TimePoint last_used;
+    int running_count = 0;
+    bool is_ended = false;
+  };
+
+  void Submit(const std::shared_ptr<Call>& call);
+  Status Run(const cluster::TransferRequest& request, cluster::TransferResponse* response);
+  Status Execute(const cluster::TransferRequest& request, cluster::TransferResponse* response);
+  Status Export(const cluster::TransferRequest& request, cluster::TransferResponse* response);
+  StatusOr<ShardFile> HashFile(const cluster::TransferRequest& request, std::string path) const;
+  Status Read(const cluster::TransferRequest& request, std::string* data) const;
+  Status Write(const cluster::TransferRequest& request) const;
+  Status Import(const cluster::TransferRequest& request, cluster::TransferResponse* response);
+  void RemoveFinished();
+
+  Status CheckActive(const cluster::TransferRequest& request) const;
+  StatusOr<HostedShardPtr> FindShard(ShardId shard) const;
+  std::string DirOf(uint64_t transfer) const;
+
+  const Options options_;
+  const Environment environment_;
+  std::atomic<bool> stopping_{false};
+  Mutex mutex_;
+  std::map<uint64_t, Transfer> transfers_ ABSL_GUARDED_BY(mutex_);
+  ThreadPool pool_;  // Declared last because its tasks use the other members.
+};
+
+}  // namespace vectron::worker
