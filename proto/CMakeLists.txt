@@ -56,7 +56,8 @@ endfunction()
 # The google.rpc error model, sent in the grpc-status-details-bin trailer.
 vectron_proto(vectron_proto_status PROTOS google/rpc/error_details.proto COLD)
 # The parts of a request that all layers share.
-vectron_proto(vectron_proto_model PROTOS vectron/internal/payload_index.proto
+vectron_proto(vectron_proto_model PROTOS vectron/internal/backup.proto
+                                            vectron/internal/payload_index.proto
                                          vectron/model/filter.proto
                                          vectron/model/search.proto)
 # The public API.
@@ -65,7 +66,7 @@ vectron_proto(vectron_proto_v1 GRPC PROTOS vectron/v1/vectron.proto)
 vectron_proto(vectron_proto_internal PROTOS vectron/internal/placement.proto
                                             vectron/internal/shard.proto
               DEPS vectron_proto_model
-              COLD vectron/internal/placement.proto)
+              COLD vectron/internal/backup.proto vectron/internal/placement.proto)
 # The requests and responses that nodes exchange.
 vectron_proto(vectron_proto_peer PROTOS vectron/peer/placement.proto
                                         vectron/peer/raft.proto

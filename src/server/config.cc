@@ -10,6 +10,8 @@
 #include <cstdlib>
 #include <limits>
 
+#include "backup/object_store.h"
+#include "model/shard_file.h"
 #include "placement/labels.h"
 #include "server/access_settings.h"
 #include "server/web_origin.h"
@@ -211,6 +213,30 @@ std::string ShowLabels(const ServeConfig& config) {
   return text;
 }
 
+Status ParseBackupTarget(std::string_view value, ServeConfig* config) {
+  for (const std::string& target : SplitCommas(value)) {
+    const size_t equals = target.find('=');
+    const std::string name = target.substr(0, equals);
+    if (equals == std::string::npos || !IsPortableFileName(name)) {
+      return InvalidArgument("must be NAME=URL, with a name of letters, digits, '.', '_' or '-'");
+    }
+    const std::string url = target.substr(equals + 1);
+    VECTRON_RETURN_IF_ERROR(Annotate(backup::OpenObjectStore(url).status(), name));
+    if (!config->backup_targets.emplace(name, url).second) {
+      return InvalidArgument(fmt::format("target '{}' is defined twice", name));
+    }
+  }
+  return OkStatus();
+}
+
+std::string ShowBackupTargets(const ServeConfig& config) {
+  std::string text;
+  for (const auto& [name, url] : config.backup_targets) {
+    text += fmt::format("{}{}={}", text.empty() ? "" : ",", name, url);
+  }
+  return text;
+}
+
 Status ParseCorsOrigin(std::string_view value, ServeConfig* config) {
   std::vector<std::string>& origins = config->cors_origins;
   if (!origins.empty() && (value == "*" || origins.front() == "*")) {
@@ -323,6 +349,13 @@ std::vector<Setting> ProcessSettings() {
        .repeatable = true,
        .parse = ParseLabel,
        .show = ShowLabels},
+      {.name = "backup-target",
+       .value_name = "NAME=URL",
+       .help = "named location for backups, such as an absolute path; may be repeated; unless it "
+               "is redefined, the target default is the directory backups in --data-dir",
+       .repeatable = true,
+       .parse = ParseBackupTarget,
+       .show = ShowBackupTargets},
       {.name = "disk-reserve-bytes",
        .value_name = "BYTES",
        .help = "disk space to keep free; with less free space, writes that add data are rejected; "

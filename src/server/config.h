@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <span>
 #include <string>
 #include <string_view>
@@ -67,6 +68,7 @@ struct ServeConfig {
   // Normalized origins that may call the REST API from a browser, or a single "*" for all.
   std::vector<std::string> cors_origins;
   std::vector<std::pair<std::string, std::string>> labels;
+  std::map<std::string, std::string> backup_targets;  // URLs by name
   std::string log_level = "info";
   int drain_seconds = 10;              // how long shutdown waits for in-flight requests
   int shutdown_delay_seconds = 0;      // how long the node keeps serving, unready, after SIGTERM

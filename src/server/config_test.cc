@@ -56,6 +56,16 @@ TEST(ConfigTest, EveryDefaultValueRoundTrips) {
   }
 }
 
+TEST(ConfigTest, BackupTargetsHaveUniqueNamesAndValidUrls) {
+  const auto targets = [](std::vector<std::string> values) {
+    return ResolveConfig({{"backup-target", std::move(values)}}, {}, {}, "");
+  };
+  EXPECT_EQ(targets({"a=/mnt/a,b=file:///b", "default=/c"})->backup_targets.size(), 3u);
+  for (const char* invalid : {"/mnt/a", "=/a", "a=relative", "a=ftp://host/", "a=/a,a=/b"}) {
+    EXPECT_EQ(ReasonOf(targets({invalid}).status()), Reason::kInvalidArgument) << invalid;
+  }
+}
+
 TEST(ConfigTest, CorsOriginsAreAListOrAWildcard) {
   const auto origins = [](std::vector<std::string> values) {
     return ResolveConfig({{"cors-origin", std::move(values)}}, {}, {}, "");

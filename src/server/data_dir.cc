@@ -172,6 +172,7 @@ Status DataDir::Erase() {
   for (fs::directory_iterator it(path_, error), end; !error && it != end; it.increment(error)) {
     const std::string name = it->path().filename();
     if (name == "LOCK" || name == "FORMAT" || name == "ERASE" || name == "lost+found") continue;
+    if (it->path() == backups_path()) continue;
     fs::remove_all(it->path(), error);
     if (error) return SystemError(it->path(), "cannot delete", error.value());
   }

@@ -17,6 +17,8 @@ namespace vectron::server {
 //   raft/       the log shared by all Raft groups
 //   placement/  the placement driver's state
 //   shards/     one directory per replica, with its store and index checkpoints
+//   backups/    the default backup target
+//   shards-transfers/, restore-scratch/  temporary files of backups and restores
 //
 // Not thread-safe.
 class DataDir {
@@ -33,11 +35,14 @@ class DataDir {
   std::string raft_path() const { return path_ + "/raft"; }
   std::string placement_path() const { return path_ + "/placement"; }
   std::string shards_path() const { return path_ + "/shards"; }
+  std::string backups_path() const { return path_ + "/backups"; }
+  std::string restore_scratch_path() const { return path_ + "/restore-scratch"; }
 
   // Writes `json` to ports.json, atomically.
   Status WritePorts(const std::string& json);
 
-  // Deletes the node's identity and data. After a crash, the next Open completes the deletion.
+  // Deletes the node's identity and data, but not its backups. After a crash, the next Open
+  // completes the deletion.
   Status Erase();
 
  private:

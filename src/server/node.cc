@@ -5,10 +5,12 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <filesystem>
 #include <future>
 
 #include "api/grpc/grpc_service.h"
 #include "api/rest/rest_api.h"
+#include "backup/backup_engine.h"
 #include "base/cgroup.h"
 #include "base/logging.h"
 #include "base/random.h"
@@ -108,6 +110,13 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   return options;
 }
 
+// A stateless gateway has no data directory, so it gets a new path among the temporary files.
+std::string TemporaryScratchPath() {
+  std::error_code error;
+  const std::filesystem::path dir = std::filesystem::temp_directory_path(error);
+  return fmt::format("{}/vectron-restore-{:016x}", error ? "/tmp" : dir.string(), RandomSeed());
+}
+
 // Whether the error may go away with time or through the action of other nodes.
 bool IsTransientError(const Status& status) {
   const Reason reason = ReasonOf(status);
@@ -181,10 +190,26 @@ StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const Da
     if (!supported.ok()) return Annotate(supported, dir->path());
     VECTRON_RETURN_IF_ERROR(ResolveAddressChange(config, &node->identity_));
   }
+  VECTRON_RETURN_IF_ERROR(node->OpenBackups());
   VECTRON_RETURN_IF_ERROR(node->ListenAll());
   VECTRON_ASSIGN_OR_RETURN(node->network_,
                            PeerNetwork::Start(config, node->identity_, node->node_tls_->context()));
   return node;
+}
+
+Status Node::OpenBackups() {
+  backup::EngineOptions options;
+  options.targets = config_.backup_targets;
+  if (!is_stateless_) options.default_dir = dir_->backups_path();
+  // A backup to the data disk must fail well before the node would reject writes.
+  options.default_dir_reserve_bytes = 2 * config_.disk_reserve_bytes;
+  VECTRON_ASSIGN_OR_RETURN(backups_,
+                           backup::BackupEngine::Open(options, &SystemClock(), metrics_.get()));
+  return OkStatus();
+}
+
+cluster::WorkerApi* Node::FindWorker(NodeId node) {
+  return node == identity_.node ? worker_.get() : network_->workers()->Find(node);
 }
 
 cluster::NodeInfo Node::Self() const {
@@ -370,9 +395,7 @@ void Node::Serve() {
       .clock = &SystemClock(),
       .metrics = metrics_.get(),
       .node = identity_.node,
-      .find_worker = [this](NodeId node) -> cluster::WorkerApi* {
-        return node == identity_.node ? worker_.get() : network_->workers()->Find(node);
-      },
+      .find_worker = std::bind_front(&Node::FindWorker, this),
       .local_status =
           [this] {
             return local_status_->Describe(is_stateless_ ? std::vector<cluster::ReplicaReport>()
@@ -386,6 +409,16 @@ void Node::Serve() {
       .key_staleness_max = std::chrono::seconds(config_.key_staleness_seconds_max),
   });
   frontend_->Open(gateway_.get());
+  backups_->Start({
+      .clock = &SystemClock(),
+      .placement = network_->placement(),
+      .find_worker = std::bind_front(&Node::FindWorker, this),
+      .cached_map = [this] { return local_status_->Map(); },
+      .gateway = gateway_.get(),
+      .limits = config_.limits,
+      .scratch_dir = is_stateless_ ? TemporaryScratchPath() : dir_->restore_scratch_path(),
+      .disk_reserve_bytes = is_stateless_ ? 0 : config_.disk_reserve_bytes,
+  });
   const auto placement_status = [this] {
     return SyncCall<cluster::ClusterStatus>([this](auto done) {
       network_->placement()->GetStatus(SystemClock().Now() + kPlacementTimeout, std::move(done));
@@ -517,6 +550,7 @@ Status Node::ListenAll() {
   memory_.Cap(&rest_options.http.bodies_bytes_max, kQueueDivisor);
   memory_.Cap(&rest_options.http.responses_bytes_max, kQueueDivisor);
   rest_options.decode_budget = decode_budget;
+  rest_options.backups = backups_.get();
   rest_options.limits = config_.limits;
   rest_options.limits.connections_max = files_.connections_max;
   rest_server_ = std::make_unique<api::rest::RestServer>(rest_options, access_.get(),
@@ -540,6 +574,7 @@ void Node::Stop(std::chrono::milliseconds grace) {
   if (stopped_) return;
   stopped_ = true;
   const Deadline deadline = SystemClock().Now() + grace;
+  backups_->Stop();  // First, so that requests that wait for a job get a response.
   {
     // Stop both servers concurrently; in sequence they could take twice the grace period.
     Thread grpc_stop("grpc-stop", ThreadPriority::kNormal, [this, grace] {

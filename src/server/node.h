@@ -12,6 +12,7 @@
 #include "base/metrics.h"
 #include "base/mutex.h"
 #include "cluster/placement_api.h"
+#include "cluster/worker_api.h"
 #include "server/config.h"
 #include "server/data_dir.h"
 #include "server/file_budget.h"
@@ -19,6 +20,9 @@
 #include "server/membership/identity.h"
 #include "server/membership/readiness.h"
 
+namespace vectron::backup {
+class BackupEngine;
+}
 namespace vectron::consensus {
 class Host;
 }
@@ -123,6 +127,8 @@ class Node {
   Node(const ServeConfig& config, const DataDir* dir);
 
   Status ListenAll();
+  Status OpenBackups();
+  cluster::WorkerApi* FindWorker(NodeId node);
   cluster::NodeInfo Self() const;
   // Exports the cluster version of `map`, which may be null, and checks that this node supports it.
   Status ObserveClusterVersion(const cluster::ClusterMapPtr& map);
@@ -166,6 +172,7 @@ class Node {
   std::unique_ptr<worker::Worker> worker_;
   std::unique_ptr<gateway::Gateway> gateway_;
   const std::unique_ptr<gateway::StartingGateway> frontend_;  // called by REST and gRPC
+  std::unique_ptr<backup::BackupEngine> backups_;
   std::unique_ptr<ReadinessChecker> readiness_checker_;
   prometheus::Gauge& ready_gauge_;
   prometheus::Gauge& cluster_version_gauge_;

@@ -13,6 +13,10 @@
 #include "gateway/gateway.h"
 #include "model/limits.h"
 
+namespace vectron::backup {
+class BackupService;
+}
+
 namespace vectron::api::rest {
 
 // For /readyz: warnings, one per line, or the reason why the node is not ready. Must not block.
@@ -23,7 +27,8 @@ struct RestOptions {
   Limits limits;  // Its request_bytes_max and connections_max override the limits in `http`.
   std::chrono::milliseconds default_timeout{60'000};  // For requests without a timeout.
   ReadinessSource readiness = [] { return std::string(); };
-  Budget::Options decode_budget = {};  // Per request; see DecodeScope.
+  Budget::Options decode_budget = {};        // Per request; see DecodeScope.
+  backup::BackupService* backups = nullptr;  // Must outlive the server.
 };
 
 // Dependencies of the route handlers. The pointees must outlive the server. Handlers reach the

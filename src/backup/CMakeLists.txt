@@ -1,0 +1,27 @@
+vectron_library(vectron_backup
+  COLD
+  SOURCES
+    backup_engine.cc
+    cluster_access.cc
+    create_backup.cc
+    directory_store.cc
+    job.cc
+    job_queue.cc
+    manifest.cc
+    object_store.cc
+    periodic_task.cc
+    repository.cc
+    reshard.cc
+    restore_backup.cc
+    staging_collection.cc
+    streams.cc
+    target_lock.cc
+  DEPS vectron_model
+  PRIVATE_DEPS vectron_catalog_proto vectron_cluster vectron_gateway vectron_proto_internal
+               vectron_shard vectron_storage)
+
+vectron_test(backup_test
+  SOURCES
+    manifest_test.cc
+    repository_test.cc
+  DEPS vectron_backup)

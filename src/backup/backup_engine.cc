@@ -1,0 +1,283 @@
+#include "backup/backup_engine.h"
+
+#include <absl/time/time.h>
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <atomic>
+#include <optional>
+#include <utility>
+
+#include "backup/create_backup.h"
+#include "backup/directory_store.h"
+#include "backup/job_queue.h"
+#include "backup/periodic_task.h"
+#include "backup/repository.h"
+#include "backup/restore_backup.h"
+#include "backup/staging_collection.h"
+#include "backup/streams.h"
+#include "base/logging.h"
+#include "base/random.h"
+#include "storage/files.h"
+
+namespace vectron::backup {
+namespace {
+
+using Repositories = std::map<std::string, std::unique_ptr<Repository>>;
+
+class RepositoryImport final : public BackupImport {
+ public:
+  RepositoryImport(std::unique_ptr<Repository::Writer> writer, Manifest manifest)
+      : writer_(std::move(writer)), manifest_(std::move(manifest)) {
+    for (const BackupFile& file : DistinctFiles(manifest_)) files_[file.sha256] = file;
+  }
+
+  Status AddFile(const std::string& sha256, ByteSource* source) override {
+    const auto file = files_.find(sha256);
+    if (file == files_.end()) return InvalidArgument("a file is not listed in the manifest");
+    return writer_->Has(file->second) ? OkStatus() : writer_->Add(file->second, source);
+  }
+  Status Commit() override { return writer_->Commit(manifest_); }
+
+ private:
+  const std::unique_ptr<Repository::Writer> writer_;
+  const Manifest manifest_;
+  std::map<std::string, BackupFile> files_;
+};
+
+// Reads all files, even after a corrupt one, so that each is marked for the next backup.
+Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
+  VECTRON_ASSIGN_OR_RETURN(const Manifest manifest, repository->ReadManifest(name));
+  const std::vector<BackupFile> files = DistinctFiles(manifest);
+  job->SetPhase("reading the files");
+  job->Update([&](JobInfo& info) {
+    for (const BackupFile& file : files) info.total_bytes += file.size_bytes;
+  });
+  const auto advance = [job](uint64_t, std::string_view chunk) {
+    return job->Advance(chunk.size());
+  };
+  Status corruption;
+  size_t corrupt_count = 0;
+  for (const BackupFile& file : files) {
+    const auto source = repository->OpenFile(file);
+    const Status status = source.ok() ? ForEachChunk(source->get(), advance) : source.status();
+    if (status.ok()) continue;
+    if (ReasonOf(status) != Reason::kCorruption) return status;
+    corruption.Update(status);
+    ++corrupt_count;
+  }
+  return Annotate(corruption, fmt::format("backup '{}' has {} corrupt or missing of {} files", name,
+                                          corrupt_count, files.size()));
+}
+
+// The job's own work is already decided, so a failure here is only a warning.
+void CollectGarbageAfter(Job* job, Repository* repository) {
+  if (!job->Check().ok()) return;  // Left to the periodic collection.
+  const Status collected = repository->CollectGarbage([job] { return job->Check(); });
+  if (!collected.ok()) job->Warn("cannot delete unused files: " + std::string(collected.message()));
+}
+
+class BackupEngineImpl final : public BackupEngine {
+ public:
+  BackupEngineImpl(EngineOptions options, Repositories repositories, const Clock* clock,
+                   MetricsRegistry* metrics)
+      : options_(std::move(options)),
+        repositories_(std::move(repositories)),
+        clock_(*clock),
+        jobs_(clock, metrics) {}
+  ~BackupEngineImpl() override { Stop(); }
+
+  void Start(ClusterAccess cluster) override {
+    cluster_ = std::move(cluster);
+    storage::RemoveTree(cluster_.scratch_dir).IgnoreError();  // A restore would report the error.
+    reaping_.emplace(
+        "restore-reaper", options_.lease / 6,
+        [reaper = StagingReaper(&cluster_, options_.lease)]() mutable { reaper.Run(); });
+    collecting_.emplace("backup-gc", options_.garbage_period, [this] { CollectAllGarbage(); });
+    state_ = State::kServing;
+  }
+
+  void Stop() override {
+    state_ = State::kStopped;
+    jobs_.Stop();
+    collecting_.reset();
+    reaping_.reset();
+  }
+
+  std::vector<std::string> Targets() const override {
+    std::vector<std::string> names;
+    for (const auto& [name, repository] : repositories_) names.push_back(name);
+    return names;
+  }
+
+  StatusOr<JobInfo> Create(CreateOptions options, Callback<JobInfo> done) override {
+    if (options.backup.name.empty()) options.backup.name = MakeName();
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&options.backup));
+    if (!options.label.empty()) VECTRON_RETURN_IF_ERROR(ValidateBackupName(options.label));
+    for (const std::string& name : options.collections) {
+      VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
+    }
+    const auto run = [this, options, repository](Job* job) {
+      Status status = CreateBackup(options, cluster_, repository, job);
+      if (status.ok() && options.keep_count > 0) {
+        const Status kept = repository->ApplyRetention(options.backup.name, options.keep_count);
+        if (!kept.ok()) job->Warn("cannot delete old backups: " + std::string(kept.message()));
+      }
+      CollectGarbageAfter(job, repository);
+      return status;
+    };
+    return jobs_.Submit(JobKind::kCreate, options.backup, run, std::move(done));
+  }
+
+  StatusOr<JobInfo> Restore(RestoreOptions options, Callback<JobInfo> done) override {
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&options.backup));
+    for (const std::string* name : {&options.collection, &options.new_name}) {
+      if (!name->empty()) VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(*name));
+    }
+    const auto run = [this, options, repository](Job* job) {
+      return RestoreBackup(options, cluster_, options_.lease, repository, job);
+    };
+    return jobs_.Submit(JobKind::kRestore, options.backup, run, std::move(done));
+  }
+
+  StatusOr<JobInfo> Verify(BackupRef backup, Callback<JobInfo> done) override {
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&backup));
+    const auto run = [name = backup.name, repository](Job* job) {
+      return VerifyBackup(name, repository, job);
+    };
+    return jobs_.Submit(JobKind::kVerify, backup, run, std::move(done));
+  }
+
+  StatusOr<JobInfo> Delete(BackupRef backup, Callback<JobInfo> done) override {
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&backup));
+    const auto run = [name = backup.name, repository](Job* job) -> Status {
+      job->SetPhase("deleting the backup");
+      VECTRON_RETURN_IF_ERROR(repository->Delete(name));
+      CollectGarbageAfter(job, repository);
+      return OkStatus();
+    };
+    return jobs_.Submit(JobKind::kDelete, backup, run, std::move(done));
+  }
+
+  std::vector<JobInfo> Jobs() const override { return jobs_.All(); }
+
+  std::optional<JobInfo> FindJob(const std::string& id) const override {
+    const std::shared_ptr<Job> job = jobs_.Find(id);
+    return job == nullptr ? std::nullopt : std::optional(job->info());
+  }
+
+  bool Cancel(const std::string& id) override {
+    const std::shared_ptr<Job> job = jobs_.Find(id);
+    if (job != nullptr) job->Cancel();
+    return job != nullptr;
+  }
+
+  StatusOr<std::vector<BackupInfo>> List(const std::string& target) override {
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTarget(target));
+    return repository->List();
+  }
+
+  StatusOr<BackupInfo> Describe(const BackupRef& backup) override {
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTargetOf(backup));
+    return repository->Describe(backup.name);
+  }
+
+  StatusOr<Manifest> ReadManifest(const BackupRef& backup) override {
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTargetOf(backup));
+    return repository->ReadManifest(backup.name);
+  }
+
+  StatusOr<std::unique_ptr<ByteSource>> OpenFile(const std::string& target,
+                                                 const BackupFile& file) override {
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTarget(target));
+    if (!IsSha256Hex(file.sha256)) return InvalidArgument("the file's hash is malformed");
+    return repository->OpenFile(file);
+  }
+
+  StatusOr<std::unique_ptr<BackupImport>> BeginImport(const BackupRef& backup,
+                                                      Manifest manifest) override {
+    VECTRON_ASSIGN_OR_RETURN(Repository* const repository, FindTargetOf(backup));
+    VECTRON_ASSIGN_OR_RETURN(
+        std::unique_ptr<Repository::Writer> writer,
+        repository->BeginWrite(backup.name, [this] { return CheckServing(); }));
+    return std::make_unique<RepositoryImport>(std::move(writer), std::move(manifest));
+  }
+
+ private:
+  enum class State { kStarting, kServing, kStopped };
+
+  Status CheckServing() const {
+    const State state = state_;
+    if (state == State::kServing) return OkStatus();
+    return state == State::kStarting
+               ? MakeError(Reason::kStarting, "the node is starting")
+               : MakeError(Reason::kShuttingDown, "the node is shutting down");
+  }
+
+  StatusOr<Repository*> FindTarget(const std::string& target) const {
+    VECTRON_RETURN_IF_ERROR(CheckServing());
+    const std::string name = target.empty() ? kDefaultTarget : target;
+    const auto found = repositories_.find(name);
+    if (found != repositories_.end()) return found->second.get();
+    return InvalidArgument(fmt::format(
+        "this node has no backup target {}: its targets, which --backup-target defines, are [{}]",
+        IsPortableFileName(name) ? "'" + name + "'" : "of that name", fmt::join(Targets(), ", ")));
+  }
+
+  StatusOr<Repository*> FindTargetOf(const BackupRef& backup) const {
+    VECTRON_RETURN_IF_ERROR(ValidateBackupName(backup.name));
+    return FindTarget(backup.target);
+  }
+
+  // Like FindTargetOf, but also fills in the default target.
+  StatusOr<Repository*> Resolve(BackupRef* backup) const {
+    if (backup->target.empty()) backup->target = kDefaultTarget;
+    return FindTargetOf(*backup);
+  }
+
+  std::string MakeName() const {
+    const absl::Time now = absl::FromUnixMillis(clock_.WallTimeMs());
+    return fmt::format("{}-{:08x}", absl::FormatTime("%Y%m%d-%H%M%S", now, absl::UTCTimeZone()),
+                       static_cast<uint32_t>(RandomSeed()));
+  }
+
+  void CollectAllGarbage() {
+    for (const auto& [name, repository] : repositories_) {
+      if (!CheckServing().ok()) return;
+      const Status collected = repository->CollectGarbage([this] { return CheckServing(); });
+      if (collected.ok()) continue;
+      VECTRON_LOG_WARN("backup: cannot delete unused files: {}", collected.ToString());
+    }
+  }
+
+  const EngineOptions options_;
+  const Repositories repositories_;
+  const Clock& clock_;
+  std::atomic<State> state_{State::kStarting};
+  ClusterAccess cluster_;  // Constant once the state is kServing.
+  JobQueue jobs_;
+  std::optional<PeriodicTask> reaping_;
+  std::optional<PeriodicTask> collecting_;
+};
+
+}  // namespace
+
+StatusOr<std::unique_ptr<BackupEngine>> BackupEngine::Open(const EngineOptions& options,
+                                                           const Clock* clock,
+                                                           MetricsRegistry* metrics) {
+  Repositories repositories;
+  for (const auto& [name, url] : options.targets) {
+    StatusOr<std::unique_ptr<ObjectStore>> store = OpenObjectStore(url);
+    if (!store.ok()) return Annotate(store.status(), fmt::format("backup target '{}'", name));
+    repositories[name] =
+        std::make_unique<Repository>(name, *std::move(store), clock, options.lease);
+  }
+  if (!options.default_dir.empty() && !repositories.contains(kDefaultTarget)) {
+    repositories[kDefaultTarget] = std::make_unique<Repository>(
+        kDefaultTarget, MakeDirectoryStore(options.default_dir, options.default_dir_reserve_bytes),
+        clock, options.lease);
+  }
+  return std::make_unique<BackupEngineImpl>(options, std::move(repositories), clock, metrics);
+}
+
+}  // namespace vectron::backup

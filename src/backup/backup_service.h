@@ -1,0 +1,145 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "backup/manifest.h"
+#include "backup/object_store.h"
+#include "base/callback.h"
+#include "base/error.h"
+
+namespace vectron::backup {
+
+// The target that an empty target name selects.
+inline constexpr char kDefaultTarget[] = "default";
+
+struct BackupRef {
+  std::string target;  // The name of a target that the operator has configured.
+  std::string name;    // See ValidateBackupName.
+};
+
+struct CreateOptions {
+  BackupRef backup;                      // An empty name selects a unique one with the UTC time.
+  std::vector<std::string> collections;  // Names or aliases. Empty means all collections.
+  std::string label;                     // Groups the backups that share a retention. May be empty.
+  // If nonzero, a successful backup deletes all but the newest `keep_count` backups in the target
+  // that have the same label.
+  uint32_t keep_count = 0;
+};
+
+struct RestoreOptions {
+  BackupRef backup;
+  std::string collection;  // The name in the backup. Empty means all collections.
+  std::string new_name;    // Empty keeps the name. Requires that one collection is restored.
+  // 0 keeps the count. A different count writes and indexes all points again.
+  uint32_t shard_count = 0;
+  uint32_t replication_factor = 0;  // 0 keeps the factor, limited to the number of workers.
+  // Atomically replaces an existing collection of that name, which passes on its aliases.
+  // Otherwise, such a collection makes the job fail with COLLECTION_EXISTS.
+  bool replace = false;
+};
+
+enum class JobKind : uint8_t { kCreate, kRestore, kVerify, kDelete };
+enum class JobState : uint8_t { kQueued, kRunning, kSucceeded, kFailed };
+
+struct JobInfo {
+  std::string id;
+  JobKind kind = JobKind::kCreate;
+  BackupRef backup;  // With the defaults filled in.
+  JobState state = JobState::kQueued;
+  Status error;       // Not OK exactly if the state is kFailed.
+  std::string phase;  // What the job is doing, for display.
+  int64_t started_at_ms = 0;
+  int64_t finished_at_ms = 0;  // 0 until the job ends.
+  uint64_t total_bytes = 0;    // While creating, this grows with each shard.
+  uint64_t done_bytes = 0;
+  uint64_t reused_bytes = 0;  // The part of done_bytes that the target already had.
+  uint32_t total_shard_count = 0;
+  uint32_t done_shard_count = 0;
+  std::vector<std::string> collections;  // Those backed up or restored so far.
+  std::vector<std::string> warnings;     // For example, an alias that was already in use.
+};
+
+struct BackupInfo {
+  BackupRef backup;
+  Status error;  // Why the manifest is unreadable. If not OK, the fields below are empty.
+  int64_t created_at_ms = 0;
+  std::string label;
+  uint64_t size_bytes = 0;  // Of its distinct files, including those shared with other backups.
+  struct Collection {
+    std::string name;
+    uint64_t point_count = 0;
+    uint32_t shard_count = 0;
+  };
+  std::vector<Collection> collections;
+};
+
+// Adds a backup that was exported elsewhere to a target. Destroying it before Commit leaves no
+// backup. Its methods block. Not thread-safe.
+class BackupImport {
+ public:
+  virtual ~BackupImport() = default;
+
+  // Stores the file with this hash. May leave `source` unread if the target already has the file.
+  // Errors: INVALID_ARGUMENT if the manifest has no such file, CORRUPTION if the contents differ.
+  virtual Status AddFile(const std::string& sha256, ByteSource* source) = 0;
+  // Makes the backup visible. Returns CORRUPTION if a file is missing.
+  virtual Status Commit() = 0;
+};
+
+// Creates, restores and manages backups (ADR 61). The node that receives a request does all the
+// work with the target, and only that node knows the job. Performs no authorization. Thread-safe.
+//
+// Errors of all methods: STARTING, SHUTTING_DOWN, and INVALID_ARGUMENT for an unknown target or an
+// invalid name. Those that use a target add BACKUP_NOT_FOUND, CORRUPTION, INCOMPATIBLE_FORMAT,
+// UNAVAILABLE and DISK_FULL.
+class BackupService {
+ public:
+  virtual ~BackupService() = default;
+
+  // --- Methods that never block ---
+
+  virtual std::vector<std::string> Targets() const = 0;
+
+  // Each of these queues a job and returns its initial state, or OVERLOADED if too many are queued.
+  // If a job was queued and `done` is not null, `done` receives the job's final state, also when
+  // the job fails.
+  //
+  // The backup contains every write that was acknowledged before the call. The job fails with
+  // BACKUP_EXISTS if the name is in use.
+  virtual StatusOr<JobInfo> Create(CreateOptions options, Callback<JobInfo> done) = 0;
+  // Each collection appears atomically, with its payload indexes, id sets and unused aliases.
+  virtual StatusOr<JobInfo> Restore(RestoreOptions options, Callback<JobInfo> done) = 0;
+  // Reads every file of the backup and checks its size and hash.
+  virtual StatusOr<JobInfo> Verify(BackupRef backup, Callback<JobInfo> done) = 0;
+  // Deletes the backup, and then the files that no other backup uses.
+  virtual StatusOr<JobInfo> Delete(BackupRef backup, Callback<JobInfo> done) = 0;
+
+  // The unfinished and the most recently finished jobs since this node started, oldest first.
+  virtual std::vector<JobInfo> Jobs() const = 0;
+  virtual std::optional<JobInfo> FindJob(const std::string& id) const = 0;
+  // Makes the job fail with CANCELLED soon, unless it finishes first. False if the id is unknown.
+  virtual bool Cancel(const std::string& id) = 0;
+
+  // --- Methods that block on the target. Do not call them on a network thread. ---
+
+  // Returns the target's complete backups, oldest first.
+  virtual StatusOr<std::vector<BackupInfo>> List(const std::string& target) = 0;
+  virtual StatusOr<BackupInfo> Describe(const BackupRef& backup) = 0;
+
+  // To export a backup, send EncodeManifest(manifest) and then its DistinctFiles.
+  virtual StatusOr<Manifest> ReadManifest(const BackupRef& backup) = 0;
+  // The stream yields exactly `file.size_bytes` bytes. If they do not match the hash, it fails
+  // with CORRUPTION before it yields the last one. The service must outlive the stream.
+  virtual StatusOr<std::unique_ptr<ByteSource>> OpenFile(const std::string& target,
+                                                         const BackupFile& file) = 0;
+  // `manifest` must come from DecodeManifest. Returns BACKUP_EXISTS if the name is in use. The
+  // service must outlive the import.
+  virtual StatusOr<std::unique_ptr<BackupImport>> BeginImport(const BackupRef& backup,
+                                                              Manifest manifest) = 0;
+};
+
+}  // namespace vectron::backup

@@ -1,0 +1,95 @@
+#include "backup/cluster_access.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "backup/job.h"
+#include "base/random.h"
+#include "model/cluster_version.h"
+
+namespace vectron::backup {
+namespace {
+
+using TransferStep = cluster::TransferRequest::Step;
+
+// For the steps that process a whole shard. A dead node is noticed by its connection.
+constexpr std::chrono::hours kWholeShardTimeout{2};
+// A chunk may queue behind other transfers' steps on the worker.
+constexpr std::chrono::minutes kChunkTimeout{2};
+
+}  // namespace
+
+StatusOr<cluster::ClusterMapPtr> ClusterAccess::ReadMap(Job* job) const {
+  VECTRON_ASSIGN_OR_RETURN(cluster::ClusterMapPtr map,
+                           job->Await<cluster::ClusterMapPtr>([this](auto done) {
+                             placement->GetMap(CallDeadline(), std::move(done));
+                           }));
+  VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kBackups, map->cluster_version));
+  return map;
+}
+
+ShardTransfer::ShardTransfer(const ClusterAccess* cluster, Job* job, NodeId node, ShardId shard)
+    : cluster_(*cluster),
+      job_(*job),
+      node_(node),
+      shard_(shard),
+      worker_(cluster->find_worker(node)),
+      id_(RandomSeed()) {}
+
+ShardTransfer::~ShardTransfer() {
+  if (worker_ == nullptr) return;
+  worker_->TransferFiles(MakeRequest(TransferStep::kEnd, kChunkTimeout), [](const auto&) {});
+}
+
+StatusOr<cluster::TransferResponse> ShardTransfer::Export() {
+  return Call(MakeRequest(TransferStep::kExport, kWholeShardTimeout));
+}
+
+StatusOr<std::string> ShardTransfer::Read(const std::string& path, uint64_t offset) {
+  cluster::TransferRequest request = MakeRequest(TransferStep::kRead, kChunkTimeout);
+  request.path = path;
+  request.offset = offset;
+  VECTRON_ASSIGN_OR_RETURN(cluster::TransferResponse response, Call(std::move(request)));
+  return std::move(response.data);
+}
+
+Status ShardTransfer::BeginImport() {
+  return Call(MakeRequest(TransferStep::kBeginImport, kChunkTimeout)).status();
+}
+
+Status ShardTransfer::Write(const std::string& path, uint64_t offset, std::string_view data) {
+  cluster::TransferRequest request = MakeRequest(TransferStep::kWrite, kChunkTimeout);
+  request.path = path;
+  request.offset = offset;
+  request.data = data;
+  return Call(std::move(request)).status();
+}
+
+StatusOr<uint64_t> ShardTransfer::Import() {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::TransferResponse response,
+                           Call(MakeRequest(TransferStep::kImport, kWholeShardTimeout)));
+  return response.point_count;
+}
+
+cluster::TransferRequest ShardTransfer::MakeRequest(TransferStep step, Duration timeout) const {
+  cluster::TransferRequest request;
+  request.route.shard = shard_;
+  request.read.deadline = cluster_.clock->Now() + timeout;
+  request.transfer = id_;
+  request.step = step;
+  return request;
+}
+
+StatusOr<cluster::TransferResponse> ShardTransfer::Call(cluster::TransferRequest request) {
+  request.read.cancelled = job_.cancelled();
+  auto response = job_.Await<cluster::TransferResponse>([&](auto done) {
+    if (worker_ == nullptr) return done(MakeError(Reason::kUnavailable, "the node is unknown"));
+    worker_->TransferFiles(std::move(request), std::move(done));
+  });
+  if (response.ok()) return response;
+  return Annotate(response.status(),
+                  fmt::format("shard {} on node {}", shard_.value(), node_.value()));
+}
+
+}  // namespace vectron::backup

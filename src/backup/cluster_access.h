@@ -1,0 +1,76 @@
+#pragma once
+
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <string>
+
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/ids.h"
+#include "cluster/placement_api.h"
+#include "cluster/worker_api.h"
+#include "model/limits.h"
+
+namespace vectron::gateway {
+class Gateway;
+}
+
+namespace vectron::backup {
+
+class Job;
+
+// How jobs reach the cluster. Nothing is owned, and everything must be thread-safe.
+struct ClusterAccess {
+  // The timeout of a call that does a small, fixed amount of work.
+  static constexpr std::chrono::seconds kCallTimeout{30};
+
+  const Clock* clock = nullptr;
+  cluster::PlacementApi* placement = nullptr;
+  std::function<cluster::WorkerApi*(NodeId)> find_worker;  // Returns null for an unknown node.
+  // Returns this node's latest map without blocking, or null if it has none.
+  std::function<cluster::ClusterMapPtr()> cached_map;
+
+  // The remaining fields are for restores that change the shard count.
+  gateway::Gateway* gateway = nullptr;
+  Limits limits;            // Those of the gateway.
+  std::string scratch_dir;  // Holds one shard's store at a time. Its contents may be deleted.
+  uint64_t disk_reserve_bytes = 0;
+
+  Deadline CallDeadline() const { return clock->Now() + kCallTimeout; }
+  // A linearizable read. Returns UNSUPPORTED until all nodes support backups.
+  StatusOr<cluster::ClusterMapPtr> ReadMap(Job* job) const;
+};
+
+// The caller's side of one file transfer with a worker (WorkerApi::TransferFiles). Its methods
+// block, and their errors name the node and the shard. Not thread-safe.
+class ShardTransfer {
+ public:
+  // `cluster` and `job` must outlive the transfer.
+  ShardTransfer(const ClusterAccess* cluster, Job* job, NodeId node, ShardId shard);
+  // Asks the worker to remove the transfer's files, without waiting.
+  ~ShardTransfer();
+  ShardTransfer(const ShardTransfer&) = delete;
+  ShardTransfer& operator=(const ShardTransfer&) = delete;
+
+  // See cluster::TransferRequest::Step.
+  StatusOr<cluster::TransferResponse> Export();
+  StatusOr<std::string> Read(const std::string& path, uint64_t offset);
+  Status BeginImport();
+  Status Write(const std::string& path, uint64_t offset, std::string_view data);
+  // Returns the number of points.
+  StatusOr<uint64_t> Import();
+
+ private:
+  cluster::TransferRequest MakeRequest(cluster::TransferRequest::Step step, Duration timeout) const;
+  StatusOr<cluster::TransferResponse> Call(cluster::TransferRequest request);
+
+  const ClusterAccess& cluster_;
+  Job& job_;
+  const NodeId node_;
+  const ShardId shard_;
+  cluster::WorkerApi* const worker_;
+  const uint64_t id_;
+};
+
+}  // namespace vectron::backup

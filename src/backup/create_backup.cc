@@ -1,0 +1,176 @@
+#include "backup/create_backup.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <map>
+#include <memory>
+#include <utility>
+
+namespace vectron::backup {
+namespace {
+
+// Long enough for a shard to elect a leader or for a replica to finish moving.
+constexpr std::chrono::seconds kExportRetryWindow{15};
+constexpr std::chrono::milliseconds kExportRetryDelay{250};
+
+// Reads an exported file from its worker, and reports the progress.
+class ExportedFile final : public ByteSource {
+ public:
+  ExportedFile(ShardTransfer* transfer, const BackupFile* file, Job* job)
+      : transfer_(*transfer), file_(*file), job_(*job) {}
+
+  StatusOr<size_t> Read(std::span<char> buffer) override {
+    if (used_bytes_ == chunk_.size()) {
+      if (offset_ >= file_.size_bytes) return size_t{0};
+      VECTRON_ASSIGN_OR_RETURN(chunk_, transfer_.Read(file_.path, offset_));
+      used_bytes_ = 0;
+      offset_ += chunk_.size();
+      VECTRON_RETURN_IF_ERROR(job_.Advance(chunk_.size()));
+    }
+    const size_t count = chunk_.copy(buffer.data(), buffer.size(), used_bytes_);
+    used_bytes_ += count;
+    return count;
+  }
+
+ private:
+  ShardTransfer& transfer_;
+  const BackupFile& file_;
+  Job& job_;
+  uint64_t offset_ = 0;  // Of the next chunk.
+  std::string chunk_;
+  size_t used_bytes_ = 0;
+};
+
+struct ShardExport {
+  std::unique_ptr<ShardTransfer> transfer;
+  cluster::TransferResponse snapshot;
+};
+
+// Replicas have different files, so they are always tried in the same order. Otherwise, a backup
+// could not reuse the files of the previous one.
+StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
+                                           const cluster::ShardInfo& shard, Job* job) {
+  Status error = MakeError(Reason::kUnavailable, "the shard has no replica with data");
+  for (const cluster::ShardReplica& replica : shard.replicas) {
+    if (replica.state == cluster::ReplicaState::kJoining) continue;
+    auto transfer = std::make_unique<ShardTransfer>(&cluster, job, replica.node, shard.id);
+    StatusOr<cluster::TransferResponse> snapshot = transfer->Export();
+    if (snapshot.ok()) return ShardExport{std::move(transfer), *std::move(snapshot)};
+    error = snapshot.status();
+  }
+  return error;
+}
+
+// Returns COLLECTION_NOT_FOUND if the collection has been dropped.
+StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
+                                  const cluster::CollectionInfo& collection, size_t position,
+                                  Job* job) {
+  const Deadline retry_until = cluster.clock->Now() + kExportRetryWindow;
+  cluster::ShardInfo shard = collection.shards[position];
+  while (true) {
+    StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, shard, job);
+    if (exported.ok()) return exported;
+    VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
+    const auto current = map->collections.find(collection.config.name);
+    if (current == map->collections.end() || current->second.id != collection.id) {
+      return CollectionNotFound(collection.config.name);
+    }
+    if (cluster.clock->Now() >= retry_until) return exported;
+    shard = current->second.shards[position];
+    VECTRON_RETURN_IF_ERROR(job->Pause(kExportRetryDelay));
+  }
+}
+
+Status UploadShard(const ShardExport& exported, Repository::Writer* writer, Job* job) {
+  const std::vector<BackupFile>& files = exported.snapshot.files;
+  job->Update([&](JobInfo& info) {
+    for (const BackupFile& file : files) info.total_bytes += file.size_bytes;
+  });
+  for (const BackupFile& file : files) {
+    if (writer->Has(file)) {
+      VECTRON_RETURN_IF_ERROR(job->Advance(file.size_bytes));
+      job->Update([&](JobInfo& info) { info.reused_bytes += file.size_bytes; });
+      continue;
+    }
+    ExportedFile source(exported.transfer.get(), &file, job);
+    VECTRON_RETURN_IF_ERROR(writer->Add(file, &source));
+  }
+  job->Update([](JobInfo& info) { ++info.done_shard_count; });
+  return OkStatus();
+}
+
+StatusOr<CollectionBackup> BackUpCollection(const ClusterAccess& cluster,
+                                            const cluster::CollectionInfo& info,
+                                            Repository::Writer* writer, Job* job) {
+  CollectionBackup backup{{info.config, info.attributes}, info.payload_schema, info.aliases, {}};
+  for (size_t i = 0; i < info.shards.size(); ++i) {
+    const std::string part =
+        fmt::format("shard {} of {} of '{}'", i + 1, info.shards.size(), info.config.name);
+    job->SetPhase("taking a snapshot of " + part);
+    VECTRON_ASSIGN_OR_RETURN(const ShardExport exported, ExportShard(cluster, info, i, job));
+    job->SetPhase("uploading " + part);
+    VECTRON_RETURN_IF_ERROR(UploadShard(exported, writer, job));
+    backup.shards.push_back(
+        {info.shards[i].range, exported.snapshot.point_count, exported.snapshot.files});
+  }
+  return backup;
+}
+
+using CollectionsByName = std::map<std::string, const cluster::CollectionInfo*>;
+
+// Resolves names and aliases. No names select all collections.
+StatusOr<CollectionsByName> SelectCollections(const cluster::ClusterMap& map,
+                                              const std::vector<std::string>& names) {
+  CollectionsByName all;
+  CollectionsByName aliases;
+  for (const auto& [name, info] : map.collections) {
+    if (IsStagingName(name)) continue;
+    all[name] = &info;
+    for (const std::string& alias : info.aliases) aliases[alias] = &info;
+  }
+  if (names.empty()) return all;
+  all.merge(aliases);
+  CollectionsByName selected;
+  for (const std::string& name : names) {
+    const auto found = all.find(name);
+    if (found == all.end()) return CollectionNotFound(name);
+    selected[found->second->config.name] = found->second;
+  }
+  return selected;
+}
+
+}  // namespace
+
+Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
+                    Repository* repository, Job* job) {
+  Manifest manifest{cluster.clock->WallTimeMs(), options.label, {}};
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
+  VECTRON_ASSIGN_OR_RETURN(const CollectionsByName selected,
+                           SelectCollections(*map, options.collections));
+  job->Update([&](JobInfo& info) {
+    for (const auto& entry : selected) info.total_shard_count += entry.second->config.shard_count;
+  });
+  job->SetPhase("locking the target");
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::unique_ptr<Repository::Writer> writer,
+      repository->BeginWrite(options.backup.name, [job] { return job->Check(); }));
+  for (const auto& entry : selected) {
+    const std::string& name = entry.first;
+    StatusOr<CollectionBackup> backup = BackUpCollection(cluster, *entry.second, writer.get(), job);
+    if (options.collections.empty() && ReasonOf(backup.status()) == Reason::kCollectionNotFound) {
+      job->Warn(fmt::format("collection '{}' was dropped during the backup", name));
+      repository->MarkGarbage();
+      continue;
+    }
+    if (!backup.ok()) return Annotate(backup.status(), fmt::format("collection '{}'", name));
+    manifest.collections.push_back(*std::move(backup));
+    job->Update([&](JobInfo& info) { info.collections.push_back(name); });
+  }
+  job->SetPhase("writing the manifest");
+  VECTRON_RETURN_IF_ERROR(job->Check());
+  return writer->Commit(manifest);
+}
+
+}  // namespace vectron::backup

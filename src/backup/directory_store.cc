@@ -1,0 +1,133 @@
+#include "backup/directory_store.h"
+
+#include <fmt/format.h>
+#include <sys/stat.h>
+
+#include <cerrno>
+#include <filesystem>
+#include <system_error>
+#include <utility>
+
+#include "backup/streams.h"
+#include "base/atomic_file.h"
+#include "base/random.h"
+#include "storage/file.h"
+#include "storage/files.h"
+
+namespace vectron::backup {
+namespace {
+
+// No key starts with a dot.
+constexpr std::string_view kIncompletePrefix = ".incomplete-";
+
+// Converts a file system error to the errors of an ObjectStore.
+Status AsDirectoryError(const Status& status) {
+  if (ReasonOf(status) != Reason::kInternal) return status;
+  return MakeError(Reason::kUnavailable, std::string(status.message()));
+}
+
+class DirectoryObject final : public ByteSource {
+ public:
+  explicit DirectoryObject(storage::File file) : file_(std::move(file)) {}
+
+  StatusOr<size_t> Read(std::span<char> buffer) override {
+    const StatusOr<size_t> count = file_.ReadAt(offset_, buffer);
+    if (!count.ok()) return AsDirectoryError(count.status());
+    offset_ += *count;
+    return *count;
+  }
+
+ private:
+  const storage::File file_;
+  uint64_t offset_ = 0;
+};
+
+class DirectoryStore final : public ObjectStore {
+ public:
+  DirectoryStore(std::string dir, uint64_t reserve_bytes)
+      : dir_(std::move(dir)), reserve_bytes_(reserve_bytes) {}
+
+  Status Put(const std::string& key, uint64_t size_bytes, ByteSource* source) override {
+    const std::string folder = std::filesystem::path(PathOf(key)).parent_path();
+    const std::string temporary =
+        fmt::format("{}/{}{:016x}", folder, kIncompletePrefix, RandomSeed());
+    Status status = MakeDirectories(folder);
+    if (status.ok() && size_bytes > 0)
+      status = storage::RequireFreeSpace(folder, size_bytes + reserve_bytes_);
+    if (status.ok()) status = WriteDurably(temporary, source);
+    if (status.ok()) status = storage::RenameDurably(temporary, PathOf(key));
+    if (!status.ok()) storage::RemoveTree(temporary).IgnoreError();
+    return AsDirectoryError(status);
+  }
+
+  StatusOr<std::unique_ptr<ByteSource>> Get(const std::string& key) override {
+    StatusOr<storage::File> file = storage::File::OpenForReading(PathOf(key));
+    if (absl::IsNotFound(file.status())) {
+      return MakeError(Reason::kBackupNotFound, std::string(file.status().message()));
+    }
+    if (!file.ok()) return AsDirectoryError(file.status());
+    return std::make_unique<DirectoryObject>(*std::move(file));
+  }
+
+  StatusOr<std::vector<ObjectInfo>> List(const std::string& prefix) override {
+    const StatusOr<std::vector<std::string>> names = storage::ListDirectory(PathOf(prefix));
+    if (!names.ok()) return AsDirectoryError(names.status());
+    std::vector<ObjectInfo> objects;
+    for (const std::string& name : *names) {
+      if (!IsPortableFileName(name)) continue;
+      const std::string path = PathOf(prefix + name);
+      struct stat info;
+      if (lstat(path.c_str(), &info) == 0) {
+        objects.push_back({prefix + name, static_cast<uint64_t>(info.st_size),
+                           info.st_mtim.tv_sec * 1000 + info.st_mtim.tv_nsec / 1'000'000});
+      } else if (const int error = errno; error != ENOENT) {
+        return MakeError(Reason::kUnavailable, fmt::format("cannot stat {}: {}", path,
+                                                           std::generic_category().message(error)));
+      }
+    }
+    return objects;
+  }
+
+  Status Delete(const std::string& key) override {
+    const std::filesystem::path path = PathOf(key);
+    std::error_code error;
+    const bool existed = std::filesystem::remove(path, error);
+    if (error) {
+      return MakeError(Reason::kUnavailable,
+                       fmt::format("cannot delete {}: {}", path.string(), error.message()));
+    }
+    // A deleted manifest must not reappear after a power loss, because its files will be gone.
+    return existed ? AsDirectoryError(storage::SyncDirectory(path.parent_path())) : OkStatus();
+  }
+
+  Status DeleteIncomplete(const std::string& prefix) override {
+    const StatusOr<std::vector<std::string>> names = storage::ListDirectory(PathOf(prefix));
+    if (!names.ok()) return AsDirectoryError(names.status());
+    for (const std::string& name : *names) {
+      if (name.starts_with(kIncompletePrefix)) VECTRON_RETURN_IF_ERROR(Delete(prefix + name));
+    }
+    return OkStatus();
+  }
+
+ private:
+  static Status WriteDurably(const std::string& path, ByteSource* source) {
+    VECTRON_ASSIGN_OR_RETURN(const storage::File file, storage::File::OpenForWriting(path));
+    VECTRON_RETURN_IF_ERROR(ForEachChunk(source, [&](uint64_t offset, std::string_view chunk) {
+      return file.WriteAt(offset, chunk);
+    }));
+    return file.Sync();
+  }
+
+  std::string PathOf(const std::string& key) const { return dir_ + "/" + key; }
+
+  const std::string dir_;
+  const uint64_t reserve_bytes_;
+};
+
+}  // namespace
+
+std::unique_ptr<ObjectStore> MakeDirectoryStore(std::string dir, uint64_t reserve_bytes) {
+  return std::make_unique<DirectoryStore>(std::move(dir), reserve_bytes);
+}
+
+}  // namespace vectron::backup

@@ -1,0 +1,63 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <cstdint>
+#include <functional>
+#include <future>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "backup/backup_service.h"
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
+
+namespace vectron::backup {
+
+// The progress and the cancellation flag of one job, and waits that end when it is cancelled. One
+// thread runs the job, while others observe it. Thread-safe.
+class Job : public std::enable_shared_from_this<Job> {
+ public:
+  explicit Job(JobInfo info) : info_(std::move(info)) {}
+
+  JobInfo info() const;
+  void Update(const std::function<void(JobInfo&)>& change);
+  void SetPhase(std::string phase);
+  // Logs the warning and adds it to the job's state.
+  void Warn(std::string warning);
+  // Adds to done_bytes, and then returns Check().
+  Status Advance(uint64_t bytes);
+
+  void Cancel() { cancelled_ = true; }
+  // For the calls made through Await, which keep the flag alive.
+  const std::atomic<bool>* cancelled() const { return &cancelled_; }
+  // Returns CANCELLED once the job is cancelled.
+  Status Check() const;
+  // Sleeps, and then returns Check(). For short polling delays.
+  Status Pause(Duration delay) const;
+
+  // Like SyncCall, but abandons the call if the job is cancelled. `call` must have a deadline.
+  template <typename T, typename Call>
+  StatusOr<T> Await(Call&& call) {
+    VECTRON_RETURN_IF_ERROR(Check());
+    const auto promise = std::make_shared<std::promise<StatusOr<T>>>();
+    std::future<StatusOr<T>> future = promise->get_future();
+    call(Callback<T>([self = shared_from_this(), promise](StatusOr<T> result) {
+      promise->set_value(std::move(result));
+    }));
+    while (future.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
+      VECTRON_RETURN_IF_ERROR(Check());
+    }
+    return future.get();
+  }
+
+ private:
+  mutable Mutex mutex_;
+  JobInfo info_ ABSL_GUARDED_BY(mutex_);
+  std::atomic<bool> cancelled_{false};
+};
+
+}  // namespace vectron::backup

@@ -1,0 +1,131 @@
+#include "backup/job_queue.h"
+
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "base/logging.h"
+#include "base/random.h"
+
+namespace vectron::backup {
+namespace {
+
+constexpr size_t kQueuedJobsMax = 32;
+// Exceeds the number of unfinished jobs, so only finished ones are forgotten.
+constexpr size_t kRememberedJobsMax = 128;
+
+const char* JobKindLabel(JobKind kind) {
+  switch (kind) {
+    case JobKind::kCreate:
+      return "create";
+    case JobKind::kRestore:
+      return "restore";
+    case JobKind::kVerify:
+      return "verify";
+    case JobKind::kDelete:
+      return "delete";
+  }
+  return "unknown";
+}
+
+}  // namespace
+
+JobQueue::JobQueue(const Clock* clock, MetricsRegistry* metrics)
+    : clock_(*clock),
+      finished_(prometheus::BuildCounter()
+                    .Name("vectron_backup_jobs_total")
+                    .Help("Backup jobs that this node has finished, by kind and result")
+                    .Register(*metrics)),
+      pool_({.name = "backup",
+             .queue_count_max = kQueuedJobsMax,
+             .priority = ThreadPriority::kBackground}) {
+  // Alerts on an increase need the series to exist beforehand.
+  for (const JobKind kind :
+       {JobKind::kCreate, JobKind::kRestore, JobKind::kVerify, JobKind::kDelete}) {
+    for (const char* result : {"succeeded", "failed"}) {
+      finished_.Add({{"kind", JobKindLabel(kind)}, {"result", result}});
+    }
+  }
+}
+
+StatusOr<JobInfo> JobQueue::Submit(JobKind kind, BackupRef backup, std::function<Status(Job*)> run,
+                                   Callback<JobInfo> done) {
+  JobInfo info;
+  info.id = fmt::format("{:016x}", RandomSeed());
+  info.kind = kind;
+  info.backup = std::move(backup);
+  info.phase = "queued";
+  const auto job = std::make_shared<Job>(info);
+  auto task = [this, job, run = std::move(run),
+               done = std::make_shared<Callback<JobInfo>>(std::move(done))] {
+    Run(job.get(), run);
+    if (*done) (*done)(job->info());
+  };
+  MutexLock lock(mutex_);
+  if (stopping_) return MakeError(Reason::kShuttingDown, "the node is shutting down");
+  if (!pool_.TrySubmit(std::move(task))) {
+    return MakeError(Reason::kOverloaded,
+                     fmt::format("{} backup jobs are already queued on this node", kQueuedJobsMax),
+                     {{"retry_after_ms", "1000"}});
+  }
+  jobs_.push_back(job);
+  if (jobs_.size() > kRememberedJobsMax) jobs_.pop_front();
+  return info;
+}
+
+void JobQueue::Run(Job* job, const std::function<Status(Job*)>& run) {
+  job->Update([this](JobInfo& info) {
+    info.state = JobState::kRunning;
+    info.phase = "starting";
+    info.started_at_ms = clock_.WallTimeMs();
+  });
+  Status status = job->Check();
+  if (status.ok()) status = run(job);
+  if (ReasonOf(status) == Reason::kCancelled) {
+    MutexLock lock(mutex_);
+    if (stopping_) status = MakeError(Reason::kShuttingDown, "the node stopped during the job");
+  }
+  const JobInfo last = job->info();
+  const char* const result = status.ok() ? "succeeded" : "failed";
+  finished_.Add({{"kind", JobKindLabel(last.kind)}, {"result", result}}).Increment();
+  const std::string summary =
+      fmt::format("backup: job {} to {} '{}' in target '{}' {}", last.id, JobKindLabel(last.kind),
+                  last.backup.name, last.backup.target, result);
+  if (status.ok()) {
+    VECTRON_LOG_INFO("{}", summary);
+  } else {
+    VECTRON_LOG_WARN("{}: {}", summary, status.ToString());
+  }
+  job->Update([&](JobInfo& info) {
+    info.state = status.ok() ? JobState::kSucceeded : JobState::kFailed;
+    info.error = status;
+    if (status.ok()) info.phase = "done";
+    info.finished_at_ms = clock_.WallTimeMs();
+  });
+}
+
+std::vector<JobInfo> JobQueue::All() const {
+  MutexLock lock(mutex_);
+  std::vector<JobInfo> all;
+  for (const std::shared_ptr<Job>& job : jobs_) all.push_back(job->info());
+  return all;
+}
+
+std::shared_ptr<Job> JobQueue::Find(const std::string& id) const {
+  MutexLock lock(mutex_);
+  for (const std::shared_ptr<Job>& job : jobs_) {
+    if (job->info().id == id) return job;
+  }
+  return nullptr;
+}
+
+void JobQueue::Stop() {
+  {
+    MutexLock lock(mutex_);
+    stopping_ = true;
+    for (const std::shared_ptr<Job>& job : jobs_) job->Cancel();
+  }
+  pool_.Stop();
+}
+
+}  // namespace vectron::backup

@@ -1,0 +1,47 @@
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "backup/backup_service.h"
+#include "backup/job.h"
+#include "base/callback.h"
+#include "base/clock.h"
+#include "base/metrics.h"
+#include "base/mutex.h"
+#include "base/thread_pool.h"
+
+namespace vectron::backup {
+
+// Runs jobs one at a time, in order, on a low-priority thread, and remembers the latest ones.
+// Thread-safe.
+class JobQueue {
+ public:
+  // `clock` and `metrics` must outlive the queue.
+  JobQueue(const Clock* clock, MetricsRegistry* metrics);
+
+  // See BackupService::Create for the result and for `done`.
+  StatusOr<JobInfo> Submit(JobKind kind, BackupRef backup, std::function<Status(Job*)> run,
+                           Callback<JobInfo> done);
+  std::vector<JobInfo> All() const;
+  // Returns null if the id is unknown.
+  std::shared_ptr<Job> Find(const std::string& id) const;
+  // Cancels all jobs, waits for them, and rejects new ones. Idempotent.
+  void Stop();
+
+ private:
+  void Run(Job* job, const std::function<Status(Job*)>& run);
+
+  const Clock& clock_;
+  prometheus::Family<prometheus::Counter>& finished_;
+  mutable Mutex mutex_;
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
+  std::deque<std::shared_ptr<Job>> jobs_ ABSL_GUARDED_BY(mutex_);
+  ThreadPool pool_;  // Declared last because its tasks use the other members.
+};
+
+}  // namespace vectron::backup

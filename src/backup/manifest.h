@@ -1,0 +1,63 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+#include "cluster/placement_api.h"
+#include "model/collection.h"
+#include "model/payload/index.h"
+#include "model/shard_file.h"
+
+namespace vectron::backup {
+
+inline constexpr size_t kManifestBytesMax = 64 << 20;
+
+// One file of a shard. Its contents are stored once per target, under their hash.
+using BackupFile = ShardFile;
+
+struct ShardBackup {
+  HashRange range;
+  uint64_t point_count = 0;
+  std::vector<BackupFile> files;
+
+  uint64_t size_bytes() const;
+  // Returns CORRUPTION unless `count`, the number of points found in the files, is `point_count`.
+  Status CheckPointCount(uint64_t count) const;
+
+  bool operator==(const ShardBackup&) const = default;
+};
+
+struct CollectionBackup {
+  cluster::CollectionSettings settings;
+  PayloadSchema payload_schema;
+  std::vector<std::string> aliases;
+  std::vector<ShardBackup> shards;  // Sorted by range. Their files include the id sets.
+
+  bool operator==(const CollectionBackup&) const = default;
+};
+
+// Describes a backup. It has no node, shard or cluster ids, and not even the backup's own name.
+struct Manifest {
+  int64_t created_at_ms = 0;  // Unix time at which the backup began.
+  std::string label;          // See CreateOptions::label.
+  std::vector<CollectionBackup> collections;
+
+  bool operator==(const Manifest&) const = default;
+};
+
+// Checks a backup name or label: 1 to 200 characters of [A-Za-z0-9._-], not starting with a dot.
+Status ValidateBackupName(std::string_view name);
+
+// The encoding is binary and has its own checksum.
+std::string EncodeManifest(const Manifest& manifest);
+// Validates everything, including file paths, because `bytes` is untrusted. Errors: CORRUPTION,
+// INCOMPATIBLE_FORMAT.
+StatusOr<Manifest> DecodeManifest(std::string_view bytes);
+
+// Returns one file for each distinct hash in `manifest`, sorted by hash.
+std::vector<BackupFile> DistinctFiles(const Manifest& manifest);
+
+}  // namespace vectron::backup

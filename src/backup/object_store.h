@@ -1,0 +1,59 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+
+namespace vectron::backup {
+
+// A blocking stream of bytes. Not thread-safe.
+class ByteSource {
+ public:
+  virtual ~ByteSource() = default;
+
+  // Reads at most `buffer.size()` (> 0) bytes and returns their count, which is 0 only at the end.
+  virtual StatusOr<size_t> Read(std::span<char> buffer) = 0;
+};
+
+struct ObjectInfo {
+  std::string key;
+  uint64_t size_bytes = 0;
+  int64_t modified_at_ms = 0;  // Unix time by the store's own clock, accurate to a second.
+};
+
+// The storage behind a backup target: a directory or an S3 bucket. A key has the form
+// "<folder>/<name>", and both parts consist of [A-Za-z0-9._-] and do not start with a dot.
+//
+// All methods block, give up after a bounded time without progress, and use bounded memory for
+// object contents. A completed Put or Delete is visible to every later Get and List. Thread-safe.
+//
+// Errors: UNAVAILABLE if the store is unreachable or denies access, DISK_FULL if it is full.
+class ObjectStore {
+ public:
+  virtual ~ObjectStore() = default;
+
+  // Creates or replaces an object atomically and durably. `source` yields exactly `size_bytes`
+  // bytes or fails, at the latest in the Read that would return the last byte. If it fails, Put
+  // returns that error and the object is unchanged.
+  virtual Status Put(const std::string& key, uint64_t size_bytes, ByteSource* source) = 0;
+  // Returns BACKUP_NOT_FOUND if the object does not exist. The store must outlive the stream.
+  virtual StatusOr<std::unique_ptr<ByteSource>> Get(const std::string& key) = 0;
+  // Returns the objects whose keys start with `prefix`, which is "<folder>/", in any order.
+  virtual StatusOr<std::vector<ObjectInfo>> List(const std::string& prefix) = 0;
+  // Succeeds if the object does not exist.
+  virtual Status Delete(const std::string& key) = 0;
+  // Removes what interrupted Puts under `prefix` left behind, such as temporary files or multipart
+  // uploads. The caller guarantees that no Put under `prefix` is in progress.
+  virtual Status DeleteIncomplete(const std::string& prefix) = 0;
+};
+
+// Opens the store at `url`: an absolute path, or file:// followed by one. Does not access the
+// store. Returns INVALID_ARGUMENT for a malformed URL.
+StatusOr<std::unique_ptr<ObjectStore>> OpenObjectStore(std::string_view url);
+
+}  // namespace vectron::backup

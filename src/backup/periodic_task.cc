@@ -1,0 +1,28 @@
+#include "backup/periodic_task.h"
+
+#include <utility>
+
+namespace vectron::backup {
+
+PeriodicTask::PeriodicTask(const std::string& name, Duration period, std::function<void()> task)
+    : thread_(name, ThreadPriority::kNormal, [this, period, task = std::move(task)] {
+        while (Pause(period)) task();
+      }) {}
+
+PeriodicTask::~PeriodicTask() {
+  {
+    MutexLock lock(mutex_);
+    stopping_ = true;
+    wake_.NotifyAll();
+  }
+  thread_.Join();
+}
+
+bool PeriodicTask::Pause(Duration period) {
+  MutexLock lock(mutex_);
+  // A spurious wakeup only makes the task run early.
+  if (!stopping_) wake_.WaitFor(mutex_, period);
+  return !stopping_;
+}
+
+}  // namespace vectron::backup

@@ -1,0 +1,302 @@
+#include "backup/repository.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <tuple>
+#include <utility>
+
+#include "backup/streams.h"
+#include "base/logging.h"
+#include "base/random.h"
+#include "base/sha256.h"
+
+namespace vectron::backup {
+namespace {
+
+constexpr char kManifestsFolder[] = "manifests/";
+constexpr char kFilesFolder[] = "files/";
+constexpr char kCorruptFolder[] = "corrupt/";
+
+constexpr std::chrono::milliseconds kLockRetryDelay{250};
+constexpr std::chrono::minutes kLockWaitMax{15};
+
+// Whether the error is about a manifest's contents rather than about reaching it.
+bool IsUnreadable(const Status& status) {
+  return ReasonOf(status) == Reason::kCorruption || ReasonOf(status) == Reason::kIncompatibleFormat;
+}
+
+}  // namespace
+
+// Verifies a stored file, and marks it if it is corrupt.
+class Repository::FileReader final : public ByteSource {
+ public:
+  FileReader(Repository* repository, const BackupFile& file, std::unique_ptr<ByteSource> object)
+      : repository_(*repository),
+        sha256_(file.sha256),
+        object_(std::move(object)),
+        verified_(file, object_.get()) {}
+
+  StatusOr<size_t> Read(std::span<char> buffer) override {
+    const StatusOr<size_t> count = verified_.Read(buffer);
+    if (count.ok()) return *count;
+    if (ReasonOf(count.status()) == Reason::kCorruption) {
+      repository_.PutMarker(kCorruptFolder + sha256_);
+    }
+    return repository_.InTarget(count.status());
+  }
+
+ private:
+  Repository& repository_;
+  const std::string sha256_;
+  const std::unique_ptr<ByteSource> object_;
+  VerifyingSource verified_;
+};
+
+Repository::Writer::Writer(Repository* repository, std::string name,
+                           std::unique_ptr<TargetLock> lock)
+    : repository_(*repository), name_(std::move(name)), lock_(std::move(lock)) {}
+
+Repository::Writer::~Writer() {
+  if (has_uncommitted_files_) repository_.MarkGarbage();
+}
+
+bool Repository::Writer::Has(const BackupFile& file) const {
+  const auto stored = sizes_.find(file.sha256);
+  return stored != sizes_.end() && stored->second == file.size_bytes &&
+         !corrupt_.contains(file.sha256);
+}
+
+Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
+  VECTRON_RETURN_IF_ERROR(repository_.InTarget(lock_->Check()));
+  VerifyingSource verified(file, source);
+  // A store need not read an empty object, so verify it here. It may replace a shared file.
+  if (file.size_bytes == 0) VECTRON_RETURN_IF_ERROR(ReadAll(&verified, 0).status());
+  has_uncommitted_files_ = true;
+  ObjectStore& store = *repository_.store_;
+  VECTRON_RETURN_IF_ERROR(
+      Annotate(store.Put(kFilesFolder + file.sha256, file.size_bytes, &verified),
+               fmt::format("copying {} to backup target '{}'", file.path, repository_.target_)));
+  sizes_[file.sha256] = file.size_bytes;
+  if (corrupt_.erase(file.sha256) == 0) return OkStatus();
+  return repository_.InTarget(store.Delete(kCorruptFolder + file.sha256));
+}
+
+Status Repository::Writer::Commit(const Manifest& manifest) {
+  for (const BackupFile& file : DistinctFiles(manifest)) {
+    if (Has(file)) continue;
+    return Corruption(fmt::format("the backup lacks file {} ({})", file.sha256, file.path));
+  }
+  std::string bytes = EncodeManifest(manifest);
+  // Never report a backup as complete that a restore would reject.
+  VECTRON_RETURN_IF_ERROR(DecodeManifest(bytes).status());
+  VECTRON_RETURN_IF_ERROR(repository_.CheckUnused(name_));
+  VECTRON_RETURN_IF_ERROR(repository_.InTarget(lock_->Check()));
+  const size_t size_bytes = bytes.size();
+  StringSource source(std::move(bytes));
+  VECTRON_RETURN_IF_ERROR(
+      repository_.InTarget(repository_.store_->Put(kManifestsFolder + name_, size_bytes, &source)));
+  // If the lease expired during the Put, a garbage collection may have missed the manifest.
+  if (const Status held = lock_->Check(); !held.ok()) {
+    repository_.Delete(name_).IgnoreError();
+    return repository_.InTarget(held);
+  }
+  has_uncommitted_files_ = false;
+  return OkStatus();
+}
+
+Repository::Repository(std::string target, std::unique_ptr<ObjectStore> store, const Clock* clock,
+                       Duration lease)
+    : target_(std::move(target)), store_(std::move(store)), clock_(*clock), lease_(lease) {}
+
+StatusOr<std::vector<BackupInfo>> Repository::List() {
+  VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListFolder(kManifestsFolder));
+  std::vector<BackupInfo> backups;
+  for (const auto& [name, size_bytes] : manifests) {
+    StatusOr<BackupInfo> info = Describe(name);
+    if (info.ok()) {
+      backups.push_back(*std::move(info));
+    } else if (IsUnreadable(info.status())) {
+      backups.push_back({.backup = {target_, name}, .error = info.status()});
+    } else if (ReasonOf(info.status()) != Reason::kBackupNotFound) {
+      return info.status();
+    }
+  }
+  std::sort(backups.begin(), backups.end(), [](const BackupInfo& a, const BackupInfo& b) {
+    return std::tie(a.created_at_ms, a.backup.name) < std::tie(b.created_at_ms, b.backup.name);
+  });
+  return backups;
+}
+
+StatusOr<BackupInfo> Repository::Describe(const std::string& name) {
+  VECTRON_ASSIGN_OR_RETURN(const Manifest manifest, ReadManifest(name));
+  BackupInfo info;
+  info.backup = {target_, name};
+  info.created_at_ms = manifest.created_at_ms;
+  info.label = manifest.label;
+  for (const BackupFile& file : DistinctFiles(manifest)) info.size_bytes += file.size_bytes;
+  for (const CollectionBackup& collection : manifest.collections) {
+    BackupInfo::Collection& summary = info.collections.emplace_back();
+    summary.name = collection.settings.config.name;
+    summary.shard_count = collection.settings.config.shard_count;
+    for (const ShardBackup& shard : collection.shards) summary.point_count += shard.point_count;
+  }
+  return info;
+}
+
+StatusOr<Manifest> Repository::ReadManifest(const std::string& name) {
+  const StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kManifestsFolder + name);
+  if (ReasonOf(object.status()) == Reason::kBackupNotFound) return NotFound(name);
+  if (!object.ok()) return InTarget(object.status());
+  const StatusOr<std::string> bytes = ReadAll(object->get(), kManifestBytesMax);
+  StatusOr<Manifest> manifest = bytes.ok() ? DecodeManifest(*bytes) : bytes.status();
+  if (manifest.ok()) return manifest;
+  return InTarget(Annotate(manifest.status(), fmt::format("backup '{}'", name)));
+}
+
+StatusOr<std::unique_ptr<ByteSource>> Repository::OpenFile(const BackupFile& file) {
+  StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kFilesFolder + file.sha256);
+  if (ReasonOf(object.status()) == Reason::kBackupNotFound) {
+    return InTarget(Corruption(fmt::format("file {} ({}) is missing", file.sha256, file.path)));
+  }
+  if (!object.ok()) return InTarget(object.status());
+  return std::make_unique<FileReader>(this, file, *std::move(object));
+}
+
+StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
+    const std::string& name, const CancellationCheck& check) {
+  VECTRON_RETURN_IF_ERROR(CheckUnused(name));
+  for (const Deadline deadline = clock_.Now() + kLockWaitMax; clock_.Now() < deadline;) {
+    auto lock = TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kShared, &clock_, lease_);
+    if (!lock.ok()) return InTarget(lock.status());
+    if (*lock == nullptr) {
+      VECTRON_RETURN_IF_ERROR(check());
+      SleepUntil(SystemClock().Now() + kLockRetryDelay);
+      continue;
+    }
+    // No file is deleted while the lock is held, so the listing stays valid.
+    std::unique_ptr<Writer> writer(new Writer(this, name, *std::move(lock)));
+    VECTRON_ASSIGN_OR_RETURN(writer->sizes_, ListFolder(kFilesFolder));
+    VECTRON_ASSIGN_OR_RETURN(const auto corrupt, ListFolder(kCorruptFolder));
+    for (const auto& [hash, size_bytes] : corrupt) writer->corrupt_.insert(hash);
+    return writer;
+  }
+  return InTarget(MakeError(Reason::kUnavailable, "it is locked by a garbage collection"));
+}
+
+Status Repository::Delete(const std::string& name) {
+  VECTRON_ASSIGN_OR_RETURN(const bool exists, Exists(name));
+  if (!exists) return NotFound(name);
+  // The first marker covers a crash. A concurrent collection may consume it too early.
+  MarkGarbage();
+  VECTRON_RETURN_IF_ERROR(InTarget(store_->Delete(kManifestsFolder + name)));
+  MarkGarbage();
+  return OkStatus();
+}
+
+Status Repository::ApplyRetention(const std::string& name, uint32_t keep_count) {
+  VECTRON_ASSIGN_OR_RETURN(const BackupInfo kept, Describe(name));
+  VECTRON_ASSIGN_OR_RETURN(std::vector<BackupInfo> others, List());
+  std::erase_if(others, [&](const BackupInfo& other) {
+    return !other.error.ok() || other.label != kept.label || other.backup.name == name;
+  });
+  for (size_t i = 0; i < others.size() && others.size() - i >= keep_count; ++i) {
+    const Status deleted = Delete(others[i].backup.name);
+    if (ReasonOf(deleted) != Reason::kBackupNotFound) VECTRON_RETURN_IF_ERROR(deleted);
+  }
+  return OkStatus();
+}
+
+Status Repository::CollectGarbage(const CancellationCheck& check) {
+  if (has_unmarked_garbage_.exchange(false)) MarkGarbage();
+  // Whatever may leave garbage also leaves a marker or, after a crash, a lock.
+  VECTRON_ASSIGN_OR_RETURN(const auto markers, ListFolder(kLocksFolder));
+  if (markers.empty()) return OkStatus();
+  const auto lock =
+      TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kExclusive, &clock_, lease_);
+  if (!lock.ok() || *lock == nullptr) return InTarget(lock.status());
+  if ((*lock)->stale_keys().empty()) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(DeleteUnusedFiles(**lock, check));
+  for (const std::string& key : (*lock)->stale_keys()) {
+    VECTRON_RETURN_IF_ERROR(InTarget(store_->Delete(key)));
+  }
+  return OkStatus();
+}
+
+Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationCheck& check) {
+  VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListFolder(kManifestsFolder));
+  std::set<std::string> used;
+  for (const auto& [name, size_bytes] : manifests) {
+    VECTRON_RETURN_IF_ERROR(check());
+    const StatusOr<Manifest> manifest = ReadManifest(name);
+    if (ReasonOf(manifest.status()) == Reason::kBackupNotFound) continue;
+    if (IsUnreadable(manifest.status())) {
+      return Annotate(manifest.status(), "unused files are kept until this backup is deleted");
+    }
+    if (!manifest.ok()) return manifest.status();
+    for (BackupFile& file : DistinctFiles(*manifest)) used.insert(std::move(file.sha256));
+  }
+  for (const std::string folder : {kFilesFolder, kCorruptFolder}) {
+    VECTRON_ASSIGN_OR_RETURN(const auto objects, ListFolder(folder));
+    for (const auto& [hash, size_bytes] : objects) {
+      // The folder might also hold someone else's data.
+      if (!IsSha256Hex(hash) || used.contains(hash)) continue;
+      VECTRON_RETURN_IF_ERROR(check());
+      VECTRON_RETURN_IF_ERROR(InTarget(lock.Check()));
+      VECTRON_RETURN_IF_ERROR(InTarget(store_->Delete(folder + hash)));
+    }
+  }
+  for (const char* folder : {kFilesFolder, kManifestsFolder}) {
+    VECTRON_RETURN_IF_ERROR(InTarget(lock.Check()));
+    VECTRON_RETURN_IF_ERROR(InTarget(store_->DeleteIncomplete(folder)));
+  }
+  return OkStatus();
+}
+
+Status Repository::CheckUnused(const std::string& name) {
+  VECTRON_ASSIGN_OR_RETURN(const bool exists, Exists(name));
+  if (!exists) return OkStatus();
+  return MakeError(Reason::kBackupExists,
+                   fmt::format("backup '{}' already exists in target '{}'", name, target_));
+}
+
+StatusOr<bool> Repository::Exists(const std::string& name) {
+  VECTRON_ASSIGN_OR_RETURN(const auto manifests, ListFolder(kManifestsFolder));
+  return manifests.contains(name);
+}
+
+StatusOr<std::map<std::string, uint64_t>> Repository::ListFolder(const std::string& folder) {
+  const StatusOr<std::vector<ObjectInfo>> objects = store_->List(folder);
+  if (!objects.ok()) return InTarget(objects.status());
+  std::map<std::string, uint64_t> sizes;
+  for (const ObjectInfo& object : *objects) {
+    if (!object.key.starts_with(folder)) continue;
+    std::string name = object.key.substr(folder.size());
+    if (IsPortableFileName(name)) sizes.emplace(std::move(name), object.size_bytes);
+  }
+  return sizes;
+}
+
+bool Repository::PutMarker(const std::string& key) {
+  StringSource empty("");
+  const Status stored = InTarget(store_->Put(key, 0, &empty));
+  if (!stored.ok()) VECTRON_LOG_WARN("backup: {}", stored.ToString());
+  return stored.ok();
+}
+
+void Repository::MarkGarbage() {
+  if (!PutMarker(fmt::format("{}{:016x}", kGarbagePrefix, RandomSeed())))
+    has_unmarked_garbage_ = true;
+}
+
+Status Repository::InTarget(const Status& status) const {
+  return status.ok() ? status : Annotate(status, fmt::format("backup target '{}'", target_));
+}
+
+Status Repository::NotFound(const std::string& name) const {
+  return MakeError(Reason::kBackupNotFound,
+                   fmt::format("backup '{}' does not exist in target '{}'", name, target_));
+}
+
+}  // namespace vectron::backup

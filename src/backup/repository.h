@@ -1,0 +1,109 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <memory>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "backup/backup_service.h"
+#include "backup/manifest.h"
+#include "backup/object_store.h"
+#include "backup/target_lock.h"
+#include "base/clock.h"
+#include "base/error.h"
+
+namespace vectron::backup {
+
+// Called during long work, which stops if it returns an error.
+using CancellationCheck = std::function<Status()>;
+
+// The backups in one target (ADR 61). Its objects are:
+//
+//   manifests/<name>  Written last, so a backup exists exactly if its manifest does.
+//   files/<sha256>    File contents, shared by all backups.
+//   corrupt/<sha256>  Makes the next backup upload the file again instead of reusing it.
+//   locks/...         TargetLock objects, and markers for a pending garbage collection.
+//
+// Writers hold a shared lock, and garbage collection holds the exclusive one. Readers need no lock
+// and no write access. All methods block. Thread-safe.
+class Repository {
+ public:
+  // Writes one backup. Must not outlive its repository. Not thread-safe.
+  class Writer {
+   public:
+    // Without a successful Commit, leaves the added files to the next garbage collection.
+    ~Writer();
+
+    // Whether the target has the file, so that it need not be added.
+    bool Has(const BackupFile& file) const;
+    // Returns CORRUPTION, and stores nothing, if `source` does not match `file`.
+    Status Add(const BackupFile& file, ByteSource* source);
+    // Makes the backup visible. Returns CORRUPTION if one of its files is missing.
+    Status Commit(const Manifest& manifest);
+
+   private:
+    friend class Repository;
+    Writer(Repository* repository, std::string name, std::unique_ptr<TargetLock> lock);
+
+    Repository& repository_;
+    const std::string name_;
+    const std::unique_ptr<TargetLock> lock_;
+    std::map<std::string, uint64_t> sizes_;  // Of the stored files, by hash.
+    std::set<std::string> corrupt_;
+    bool has_uncommitted_files_ = false;
+  };
+
+  // `clock` must outlive the repository. All users of a target must have the same `lease`.
+  Repository(std::string target, std::unique_ptr<ObjectStore> store, const Clock* clock,
+             Duration lease);
+
+  // See the methods of BackupService with these names.
+  StatusOr<std::vector<BackupInfo>> List();
+  StatusOr<BackupInfo> Describe(const std::string& name);
+  StatusOr<Manifest> ReadManifest(const std::string& name);
+  StatusOr<std::unique_ptr<ByteSource>> OpenFile(const BackupFile& file);
+
+  // Waits for a garbage collection in progress. Returns BACKUP_EXISTS if the name is in use.
+  StatusOr<std::unique_ptr<Writer>> BeginWrite(const std::string& name,
+                                               const CancellationCheck& check);
+
+  // Deletes a manifest, even an unreadable one. The files are left to CollectGarbage.
+  Status Delete(const std::string& name);
+  // Deletes all backups with the label of backup `name`, except for it and the newest
+  // `keep_count` - 1 others.
+  Status ApplyRetention(const std::string& name, uint32_t keep_count);
+
+  // Tells the next CollectGarbage, in any process, that there may be unused files.
+  void MarkGarbage();
+  // Deletes the files that no backup uses, if a deletion, a failure or a crash may have left any.
+  // Does nothing while another process has locked the target. Fails without deleting anything if a
+  // manifest is unreadable.
+  Status CollectGarbage(const CancellationCheck& check);
+
+ private:
+  class FileReader;
+
+  Status CheckUnused(const std::string& name);
+  StatusOr<bool> Exists(const std::string& name);
+  // Returns the sizes of a folder's objects, by name without the folder.
+  StatusOr<std::map<std::string, uint64_t>> ListFolder(const std::string& folder);
+  // Stores an empty object. Logs a failure and returns false.
+  bool PutMarker(const std::string& key);
+  Status DeleteUnusedFiles(const TargetLock& lock, const CancellationCheck& check);
+  // Adds the target's name to an error.
+  Status InTarget(const Status& status) const;
+  Status NotFound(const std::string& name) const;
+
+  const std::string target_;
+  const std::unique_ptr<ObjectStore> store_;
+  const Clock& clock_;
+  const Duration lease_;
+  // Stands in for a garbage marker that a full or unreachable target did not accept.
+  std::atomic<bool> has_unmarked_garbage_{false};
+};
+
+}  // namespace vectron::backup

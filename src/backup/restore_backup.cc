@@ -1,0 +1,161 @@
+#include "backup/restore_backup.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "backup/reshard.h"
+#include "backup/staging_collection.h"
+#include "backup/streams.h"
+
+namespace vectron::backup {
+namespace {
+
+// What one collection is restored as.
+struct RestorePlan {
+  const CollectionBackup* source = nullptr;
+  CollectionConfig config;
+  size_t member_count = 0;  // How many of the replicas the cluster has workers for.
+};
+
+// Fails early on what would otherwise fail the publication.
+Status CheckNameIsFree(const std::string& name, bool replace, const cluster::ClusterMap& map) {
+  VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(name));
+  if (!replace && map.collections.contains(name)) {
+    return MakeError(
+        Reason::kCollectionExists,
+        fmt::format("collection '{}' already exists: replace it, or choose another name", name));
+  }
+  for (const auto& [owner, info] : map.collections) {
+    if (!std::binary_search(info.aliases.begin(), info.aliases.end(), name)) continue;
+    return InvalidArgument(fmt::format("'{}' is an alias of collection '{}'", name, owner));
+  }
+  return OkStatus();
+}
+
+StatusOr<RestorePlan> PlanRestore(const CollectionBackup& source, const RestoreOptions& options,
+                                  const cluster::ClusterMap& map) {
+  const auto is_worker = [](const cluster::NodeInfo& node) {
+    return node.roles.worker && node.state == cluster::NodeState::kUp;
+  };
+  const auto worker_count =
+      std::max<uint32_t>(1, std::count_if(map.nodes.begin(), map.nodes.end(), is_worker));
+  CollectionConfig config = source.settings.config;
+  if (!options.new_name.empty()) config.name = options.new_name;
+  if (options.shard_count != 0) config.shard_count = options.shard_count;
+  config.replication_factor = options.replication_factor != 0
+                                  ? options.replication_factor
+                                  : std::min(config.replication_factor, worker_count);
+  VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(config));
+  VECTRON_RETURN_IF_ERROR(CheckNameIsFree(config.name, options.replace, map));
+  // With too few workers, placement settles for the largest odd number of replicas.
+  const size_t member_count = config.replication_factor <= worker_count
+                                  ? config.replication_factor
+                                  : worker_count - 1 + worker_count % 2;
+  return RestorePlan{&source, std::move(config), member_count};
+}
+
+// Sends a shard's files to the only replica of `shard`, which then continues from them.
+Status ImportShard(const ShardBackup& source, const cluster::ShardInfo& shard,
+                   const ClusterAccess& cluster, Repository* repository, Job* job) {
+  ShardTransfer transfer(&cluster, job, shard.replicas.front().node, shard.id);
+  VECTRON_RETURN_IF_ERROR(transfer.BeginImport());
+  for (const BackupFile& file : source.files) {
+    VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<ByteSource> bytes, repository->OpenFile(file));
+    VECTRON_RETURN_IF_ERROR(
+        ForEachChunk(bytes.get(), [&](uint64_t offset, std::string_view chunk) -> Status {
+          VECTRON_RETURN_IF_ERROR(transfer.Write(file.path, offset, chunk));
+          return job->Advance(chunk.size());
+        }));
+  }
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t point_count, transfer.Import());
+  job->Update([](JobInfo& info) { ++info.done_shard_count; });
+  return source.CheckPointCount(point_count);
+}
+
+Status RestoreCollection(const RestorePlan& plan, bool replace, const ClusterAccess& cluster,
+                         Duration lease, Repository* repository, Job* job) {
+  const CollectionBackup& source = *plan.source;
+  const std::string& name = plan.config.name;
+  const bool keeps_shards = plan.config.shard_count == source.shards.size();
+  CollectionConfig initial = plan.config;
+  // The other replicas then get the files from the first one, as Raft snapshots.
+  if (keeps_shards) initial.replication_factor = 1;
+  job->SetPhase(fmt::format("creating the shards of '{}'", name));
+  VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<StagingCollection> staging,
+                           StagingCollection::Create(&cluster, job, std::move(initial), lease));
+  const cluster::CollectionInfo& info = staging->info();
+  if (keeps_shards) {
+    for (size_t i = 0; i < source.shards.size(); ++i) {
+      job->SetPhase(
+          fmt::format("installing shard {} of {} of '{}'", i + 1, info.shards.size(), name));
+      VECTRON_RETURN_IF_ERROR(
+          ImportShard(source.shards[i], info.shards[i], cluster, repository, job));
+    }
+  } else {
+    VECTRON_RETURN_IF_ERROR(Reshard(source, info.config.name, cluster, repository, job));
+  }
+  job->SetPhase(fmt::format("replicating '{}'", name));
+  VECTRON_RETURN_IF_ERROR(staging->SetPayloadIndexes(source.payload_schema));
+  VECTRON_RETURN_IF_ERROR(staging->Replicate(plan.config.replication_factor, plan.member_count));
+  job->SetPhase(fmt::format("publishing '{}'", name));
+  return staging->Publish({.name = name,
+                           .attributes = source.settings.attributes,
+                           .aliases = source.aliases,
+                           .replace = replace});
+}
+
+void WarnOfDifferences(const RestorePlan& plan, const ClusterAccess& cluster, Job* job) {
+  const std::string& name = plan.config.name;
+  if (plan.member_count < plan.config.replication_factor) {
+    job->Warn(fmt::format("collection '{}' has {} of {} replicas until more workers join", name,
+                          plan.member_count, plan.config.replication_factor));
+  }
+  const StatusOr<cluster::ClusterMapPtr> map = cluster.ReadMap(job);
+  if (!map.ok() || !(*map)->collections.contains(name)) return;
+  const std::vector<std::string>& aliases = (*map)->collections.at(name).aliases;
+  for (const std::string& alias : plan.source->aliases) {
+    if (std::binary_search(aliases.begin(), aliases.end(), alias)) continue;
+    job->Warn(fmt::format("alias '{}' is in use, so it does not refer to '{}'", alias, name));
+  }
+}
+
+}  // namespace
+
+Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster, Duration lease,
+                     Repository* repository, Job* job) {
+  VECTRON_ASSIGN_OR_RETURN(const Manifest manifest, repository->ReadManifest(options.backup.name));
+  if (!options.new_name.empty() && options.collection.empty() && manifest.collections.size() != 1) {
+    return InvalidArgument(
+        fmt::format("backup '{}' has {} collections: select the one that gets the new name",
+                    options.backup.name, manifest.collections.size()));
+  }
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
+  std::vector<RestorePlan> plans;
+  for (const CollectionBackup& source : manifest.collections) {
+    if (!options.collection.empty() && options.collection != source.settings.config.name) continue;
+    VECTRON_ASSIGN_OR_RETURN(plans.emplace_back(), PlanRestore(source, options, *map));
+    job->Update([&](JobInfo& info) {
+      info.total_shard_count += source.settings.config.shard_count;
+      for (const ShardBackup& shard : source.shards) info.total_bytes += shard.size_bytes();
+    });
+  }
+  if (plans.empty() && !options.collection.empty()) {
+    return MakeError(
+        Reason::kCollectionNotFound,
+        fmt::format("backup '{}' has no collection '{}'", options.backup.name, options.collection));
+  }
+  for (const RestorePlan& plan : plans) {
+    VECTRON_RETURN_IF_ERROR(
+        Annotate(RestoreCollection(plan, options.replace, cluster, lease, repository, job),
+                 fmt::format("collection '{}'", plan.config.name)));
+    job->Update([&](JobInfo& info) { info.collections.push_back(plan.config.name); });
+    WarnOfDifferences(plan, cluster, job);
+  }
+  return OkStatus();
+}
+
+}  // namespace vectron::backup

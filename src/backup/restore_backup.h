@@ -1,0 +1,16 @@
+#pragma once
+
+#include "backup/backup_service.h"
+#include "backup/cluster_access.h"
+#include "backup/job.h"
+#include "backup/repository.h"
+
+namespace vectron::backup {
+
+// Restores the selected collections, one at a time. Each is built as a StagingCollection with the
+// given lease, and is published once it has all its data and replicas. Blocks. After an error, the
+// collections that were already published remain.
+Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster, Duration lease,
+                     Repository* repository, Job* job);
+
+}  // namespace vectron::backup

@@ -1,0 +1,190 @@
+#include "backup/staging_collection.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "base/logging.h"
+#include "base/random.h"
+#include "base/sync_call.h"
+
+namespace vectron::backup {
+namespace {
+
+constexpr std::chrono::milliseconds kReplicationPollPeriod{200};
+// A replica or worker that is down for longer than this fails the restore.
+constexpr std::chrono::seconds kUnhealthyMax{15};
+// The time in which at least one replica must finish joining.
+constexpr std::chrono::hours kReplicationStallMax{1};
+// Changes are idempotent, so they are repeated if their outcome is unknown.
+constexpr int kChangeAttemptsMax = 3;
+
+// Returns the number of members that the collection's shards still lack, or UNAVAILABLE if they
+// cannot get them in the cluster's present state.
+StatusOr<size_t> CountMissingMembers(const cluster::ClusterStatus& status, const std::string& name,
+                                     size_t member_count) {
+  size_t missing_count = 0;
+  bool exists = false;
+  for (const cluster::ClusterStatus::Group& group : status.groups) {
+    if (group.collection != name) continue;
+    exists = true;
+    size_t count = 0;
+    for (const cluster::ClusterStatus::Replica& replica : group.replicas) {
+      if (!replica.live) {
+        return MakeError(
+            Reason::kUnavailable,
+            fmt::format("the replica of shard {} on node {} is unavailable: {}",
+                        group.group.value(), replica.info.node.value(),
+                        replica.failure.empty() ? "its node is down" : replica.failure));
+      }
+      count += replica.info.state == cluster::ReplicaState::kMember ? 1 : 0;
+    }
+    missing_count += member_count - std::min(member_count, count);
+  }
+  if (!exists) return MakeError(Reason::kUnavailable, "the staging collection was dropped");
+  const auto alive_count = static_cast<size_t>(
+      std::count_if(status.nodes.begin(), status.nodes.end(), [](const auto& node) {
+        return node.alive && node.info.roles.worker && node.info.state == cluster::NodeState::kUp;
+      }));
+  if (missing_count == 0 || alive_count >= member_count) return missing_count;
+  return MakeError(Reason::kUnavailable,
+                   fmt::format("{} replicas need as many workers, but only {} are alive: start the "
+                               "others, or restore with a lower replication factor",
+                               member_count, alive_count));
+}
+
+}  // namespace
+
+StagingCollection::StagingCollection(const ClusterAccess* cluster, Job* job)
+    : cluster_(*cluster), job_(*job), name_(MakeStagingName(RandomSeed())) {}
+
+StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const ClusterAccess* cluster,
+                                                                       Job* job,
+                                                                       CollectionConfig config,
+                                                                       Duration lease) {
+  std::unique_ptr<StagingCollection> staging(new StagingCollection(cluster, job));
+  config.name = staging->name_;
+  VECTRON_ASSIGN_OR_RETURN(staging->info_, job->Await<cluster::CollectionInfo>([&](auto done) {
+    cluster->placement->CreateCollection({std::move(config)}, cluster->CallDeadline(),
+                                         std::move(done));
+  }));
+  staging->renewal_.emplace("restore-lease", lease / 6, [self = staging.get()] {
+    const Status renewed = self->Renew();
+    if (!renewed.ok()) VECTRON_LOG_DEBUG("backup: renewing a lease: {}", renewed.ToString());
+  });
+  return staging;
+}
+
+StagingCollection::~StagingCollection() {
+  renewal_.reset();
+  if (is_published_) return;
+  // If this fails, the lease expires.
+  cluster_.placement->DropCollection(name_, cluster_.CallDeadline(), [](const auto&) {});
+}
+
+Status StagingCollection::Renew() {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster_.ReadMap(&job_));
+  const auto found = map->collections.find(name_);
+  if (found == map->collections.end()) return CollectionNotFound(name_);
+  const cluster::CollectionSettings from{found->second.config, found->second.attributes};
+  cluster::CollectionSettings to = from;
+  to.attributes.metadata = fmt::format("{{\"renewed_at_version\":{}}}", map->version);
+  return Change(cluster::ChangeSettings{from, std::move(to)});
+}
+
+Status StagingCollection::Change(const cluster::ClusterChange& change) {
+  for (int attempt = 1;; ++attempt) {
+    const StatusOr<uint64_t> version = job_.Await<uint64_t>([&](auto done) {
+      cluster_.placement->ChangeCluster(change, cluster_.CallDeadline(), std::move(done));
+    });
+    if (!IsOutcomeUnknown(version.status()) || attempt == kChangeAttemptsMax)
+      return version.status();
+  }
+}
+
+Status StagingCollection::SetPayloadIndexes(const PayloadSchema& schema) {
+  for (const auto& [field, index] : schema) {
+    VECTRON_RETURN_IF_ERROR(Change(cluster::SetPayloadIndex{name_, field, index}));
+  }
+  return OkStatus();
+}
+
+Status StagingCollection::Replicate(uint32_t replication_factor, size_t member_count) {
+  VECTRON_RETURN_IF_ERROR(Change(cluster::SetReplicationFactor{name_, replication_factor}));
+  TimePoint healthy_at = cluster_.clock->Now();
+  TimePoint progressed_at = healthy_at;
+  size_t fewest_missing = SIZE_MAX;
+  while (true) {
+    const auto status = job_.Await<cluster::ClusterStatus>([this](auto done) {
+      cluster_.placement->GetStatus(cluster_.CallDeadline(), std::move(done));
+    });
+    const StatusOr<size_t> missing =
+        status.ok() ? CountMissingMembers(*status, name_, member_count) : status.status();
+    const TimePoint now = cluster_.clock->Now();
+    if (missing.ok()) {
+      if (*missing == 0) return OkStatus();
+      healthy_at = now;
+      if (*missing < fewest_missing) progressed_at = now;
+      fewest_missing = std::min(fewest_missing, *missing);
+    }
+    if (now > healthy_at + kUnhealthyMax) return missing.status();
+    if (now > progressed_at + kReplicationStallMax) {
+      return MakeError(Reason::kUnavailable,
+                       "no replica was added for an hour: check the workers' free disk and memory");
+    }
+    VECTRON_RETURN_IF_ERROR(job_.Pause(kReplicationPollPeriod));
+  }
+}
+
+Status StagingCollection::Publish(cluster::PublishCollection change) {
+  VECTRON_RETURN_IF_ERROR(job_.Check());
+  change.staging_name = name_;
+  change.id = info_.id;
+  Status unknown;
+  for (int attempt = 0; attempt < kChangeAttemptsMax; ++attempt) {
+    const StatusOr<uint64_t> version = SyncCall<uint64_t>(
+        [&](auto done) {
+          cluster_.placement->ChangeCluster(change, cluster_.CallDeadline(), std::move(done));
+        },
+        2 * ClusterAccess::kCallTimeout);
+    is_published_ = version.ok();
+    if (is_published_) return OkStatus();
+    // A later failure does not prove that an earlier attempt had no effect.
+    if (IsOutcomeUnknown(version.status())) unknown = version.status();
+    if (unknown.ok()) return version.status();
+    if (!job_.Check().ok()) break;
+  }
+  return Annotate(unknown, "the collection may or may not have been restored");
+}
+
+void StagingReaper::Run() {
+  const cluster::ClusterMapPtr cached = cluster_.cached_map();
+  if (cached == nullptr) return;
+  std::erase_if(observed_,
+                [&](const auto& entry) { return !cached->collections.contains(entry.first); });
+  const TimePoint now = cluster_.clock->Now();
+  for (const auto& [name, info] : cached->collections) {
+    if (!IsStagingName(name)) continue;
+    const Observation current{info.attributes.metadata, now};
+    Observation& seen = observed_.try_emplace(name, current).first->second;
+    if (seen.metadata != current.metadata) seen = current;
+    if (now < seen.since + lease_) continue;
+    // The cached map may be stale, so confirm it first.
+    cluster_.placement->GetMap(
+        cluster_.CallDeadline(),
+        [placement = cluster_.placement, deadline = cluster_.CallDeadline(), expired = name,
+         metadata = seen.metadata](const StatusOr<cluster::ClusterMapPtr>& map) {
+          if (!map.ok()) return;
+          const auto found = (*map)->collections.find(expired);
+          if (found == (*map)->collections.end() || found->second.attributes.metadata != metadata) {
+            return;
+          }
+          VECTRON_LOG_WARN("backup: dropping '{}', which an interrupted restore left", expired);
+          placement->DropCollection(expired, deadline, [](const auto&) {});
+        });
+  }
+}
+
+}  // namespace vectron::backup

@@ -1,0 +1,72 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <optional>
+#include <string>
+
+#include "backup/cluster_access.h"
+#include "backup/job.h"
+#include "backup/periodic_task.h"
+#include "cluster/placement_api.h"
+
+namespace vectron::backup {
+
+// The hidden collection that a restore fills and then publishes (see IsStagingName). Its owner
+// holds a lease: a thread keeps changing the collection's metadata, so that a StagingReaper can
+// tell when the owner has died. Its methods block. Not thread-safe.
+class StagingCollection {
+ public:
+  // Ignores `config.name`. `cluster` and `job` must outlive the result.
+  static StatusOr<std::unique_ptr<StagingCollection>> Create(const ClusterAccess* cluster, Job* job,
+                                                             CollectionConfig config,
+                                                             Duration lease);
+  // Drops the collection, without waiting, unless it was published.
+  ~StagingCollection();
+
+  // The collection as it was created.
+  const cluster::CollectionInfo& info() const { return info_; }
+
+  Status SetPayloadIndexes(const PayloadSchema& schema);
+  // Sets the replication factor, and waits until every shard has `member_count` members. Returns
+  // UNAVAILABLE if a replica or a worker that is needed for that stays down.
+  Status Replicate(uint32_t replication_factor, size_t member_count);
+  // Fills in `change.staging_name` and `change.id`. Cannot be cancelled.
+  Status Publish(cluster::PublishCollection change);
+
+ private:
+  StagingCollection(const ClusterAccess* cluster, Job* job);
+  Status Change(const cluster::ClusterChange& change);
+  Status Renew();
+
+  const ClusterAccess& cluster_;
+  Job& job_;
+  const std::string name_;
+  cluster::CollectionInfo info_;
+  bool is_published_ = false;
+  std::optional<PeriodicTask> renewal_;
+};
+
+// Drops the staging collections whose lease has expired. Every node runs one. It measures time on
+// its own monotonic clock. Not thread-safe.
+class StagingReaper {
+ public:
+  // `cluster` must outlive the reaper.
+  StagingReaper(const ClusterAccess* cluster, Duration lease) : cluster_(*cluster), lease_(lease) {}
+
+  // Call several times per lease. Does not block.
+  void Run();
+
+ private:
+  struct Observation {
+    std::string metadata;
+    TimePoint since;
+  };
+
+  const ClusterAccess& cluster_;
+  const Duration lease_;
+  std::map<std::string, Observation> observed_;
+};
+
+}  // namespace vectron::backup

@@ -1,0 +1,56 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "backup/object_store.h"
+#include "base/error.h"
+#include "base/sha256.h"
+#include "model/shard_file.h"
+
+namespace vectron::backup {
+
+class StringSource final : public ByteSource {
+ public:
+  explicit StringSource(std::string bytes) : bytes_(std::move(bytes)) {}
+
+  StatusOr<size_t> Read(std::span<char> buffer) override;
+
+ private:
+  std::string bytes_;
+  size_t offset_ = 0;
+};
+
+// Yields the bytes of another source if they have the size and hash of `file`. Otherwise it fails
+// with CORRUPTION before it yields the last byte, and keeps failing.
+class VerifyingSource final : public ByteSource {
+ public:
+  // `source` must outlive this object.
+  VerifyingSource(ShardFile file, ByteSource* source) : file_(std::move(file)), source_(*source) {}
+
+  StatusOr<size_t> Read(std::span<char> buffer) override;
+
+ private:
+  Status VerifyEnd();
+
+  const ShardFile file_;
+  ByteSource& source_;
+  Sha256 hash_;
+  uint64_t offset_ = 0;
+  bool is_at_end_ = false;
+  Status verdict_;  // Valid once is_at_end_ is set.
+};
+
+// Passes the bytes of `source` to `consume` in chunks of 1 MiB. The last chunk is shorter, and may
+// be empty. Stops at the first error.
+Status ForEachChunk(ByteSource* source,
+                    const std::function<Status(uint64_t offset, std::string_view chunk)>& consume);
+
+// Returns CORRUPTION if `source` has more than `bytes_max` bytes.
+StatusOr<std::string> ReadAll(ByteSource* source, size_t bytes_max);
+
+}  // namespace vectron::backup

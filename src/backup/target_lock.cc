@@ -1,0 +1,89 @@
+#include "backup/target_lock.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <chrono>
+
+#include "backup/streams.h"
+#include "base/logging.h"
+#include "base/random.h"
+
+namespace vectron::backup {
+namespace {
+
+std::string LockPrefix(TargetLock::Mode mode) {
+  return std::string(kLocksFolder) + (mode == TargetLock::Mode::kShared ? "shared-" : "exclusive-");
+}
+
+}  // namespace
+
+TargetLock::TargetLock(ObjectStore* store, Mode mode, const Clock* clock, Duration lease)
+    : store_(*store),
+      mode_(mode),
+      clock_(*clock),
+      lease_(lease),
+      key_(fmt::format("{}{:016x}", LockPrefix(mode), RandomSeed())),
+      renewed_at_(clock->Now()) {}
+
+StatusOr<std::unique_ptr<TargetLock>> TargetLock::TryAcquire(ObjectStore* store, Mode mode,
+                                                             const Clock* clock, Duration lease) {
+  std::unique_ptr<TargetLock> lock(new TargetLock(store, mode, clock, lease));
+  VECTRON_RETURN_IF_ERROR(lock->Renew());
+  lock->is_written_ = true;
+  VECTRON_ASSIGN_OR_RETURN(const bool has_conflict, lock->HasConflict());
+  if (has_conflict) return nullptr;
+  lock->renewal_.emplace("backup-lock", lease / 6, [self = lock.get()] {
+    const Status renewed = self->Renew();
+    if (!renewed.ok()) VECTRON_LOG_WARN("backup: renewing a lock: {}", renewed.ToString());
+  });
+  return lock;
+}
+
+TargetLock::~TargetLock() {
+  renewal_.reset();
+  if (is_written_) store_.Delete(key_).IgnoreError();
+}
+
+Status TargetLock::Check() const {
+  MutexLock lock(mutex_);
+  // The margin is for the request that the caller is about to make.
+  if (clock_.Now() < renewed_at_ + lease_ * 3 / 4) return OkStatus();
+  return MakeError(Reason::kUnavailable, "the lock on the target could not be renewed in time");
+}
+
+Status TargetLock::Renew() {
+  VECTRON_RETURN_IF_ERROR(Check());
+  const TimePoint begin = clock_.Now();
+  StringSource empty("");
+  VECTRON_RETURN_IF_ERROR(store_.Put(key_, 0, &empty));
+  VECTRON_RETURN_IF_ERROR(Check());
+  MutexLock lock(mutex_);
+  renewed_at_ = begin;
+  return OkStatus();
+}
+
+StatusOr<bool> TargetLock::HasConflict() {
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<ObjectInfo> objects, store_.List(kLocksFolder));
+  const auto own = std::find_if(objects.begin(), objects.end(),
+                                [this](const ObjectInfo& object) { return object.key == key_; });
+  if (own == objects.end()) {
+    return MakeError(Reason::kUnavailable, "the target does not list an object that it has stored");
+  }
+  const int64_t live_since_ms =
+      own->modified_at_ms - std::chrono::ceil<std::chrono::milliseconds>(lease_).count();
+  for (const ObjectInfo& object : objects) {
+    if (object.key == key_) continue;
+    const bool is_exclusive = object.key.starts_with(LockPrefix(Mode::kExclusive));
+    const bool is_lock = is_exclusive || object.key.starts_with(LockPrefix(Mode::kShared));
+    if (!is_lock && !object.key.starts_with(kGarbagePrefix)) continue;
+    if (!is_lock || object.modified_at_ms < live_since_ms) {
+      stale_keys_.push_back(object.key);
+    } else if (is_exclusive || mode_ == Mode::kExclusive) {
+      return true;
+    }
+  }
+  return false;
+}
+
+}  // namespace vectron::backup

@@ -1,0 +1,62 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "backup/object_store.h"
+#include "backup/periodic_task.h"
+#include "base/clock.h"
+#include "base/error.h"
+#include "base/mutex.h"
+
+namespace vectron::backup {
+
+inline constexpr char kLocksFolder[] = "locks/";
+// Objects with this prefix are not locks, but markers that a garbage collection is due.
+inline constexpr char kGarbagePrefix[] = "locks/garbage-";
+
+// A reader-writer lock among all processes that use a target, built from plain objects as in
+// restic. Each contender writes an object and then lists the others, so of any two contenders at
+// least one sees the other.
+//
+// The lock is a lease, which a thread renews by writing the object again. Others judge its age by
+// the store's clock. The holder gives up earlier, by its own monotonic clock. Thread-safe.
+class TargetLock {
+ public:
+  enum class Mode { kShared, kExclusive };
+
+  // Returns null if another process holds a conflicting lock. `store` and `clock` must outlive the
+  // lock.
+  static StatusOr<std::unique_ptr<TargetLock>> TryAcquire(ObjectStore* store, Mode mode,
+                                                          const Clock* clock, Duration lease);
+  // Releases the lock. If that fails, the lease expires.
+  ~TargetLock();
+
+  // Returns UNAVAILABLE, from then on, if the lease was not renewed in time.
+  Status Check() const;
+
+  // The expired locks and garbage markers that existed when this lock was acquired.
+  const std::vector<std::string>& stale_keys() const { return stale_keys_; }
+
+ private:
+  TargetLock(ObjectStore* store, Mode mode, const Clock* clock, Duration lease);
+  Status Renew();
+  StatusOr<bool> HasConflict();
+
+  ObjectStore& store_;
+  const Mode mode_;
+  const Clock& clock_;
+  const Duration lease_;
+  const std::string key_;
+  // These two are constant once the lock is acquired.
+  bool is_written_ = false;
+  std::vector<std::string> stale_keys_;
+  mutable Mutex mutex_;
+  TimePoint renewed_at_ ABSL_GUARDED_BY(mutex_);
+  std::optional<PeriodicTask> renewal_;
+};
+
+}  // namespace vectron::backup

@@ -1,0 +1,333 @@
+// Tests the backup engine with real workers, placement and a gateway in one process.
+
+#include <fmt/format.h>
+#include <gmock/gmock.h>
+#include <gtest/gtest.h>
+
+#include <atomic>
+#include <filesystem>
+#include <fstream>
+
+#include "backup/backup_engine.h"
+#include "base/atomic_file.h"
+#include "base/sync_call.h"
+#include "base/testing/temp_dir.h"
+#include "base/thread.h"
+#include "consensus/host.h"
+#include "consensus/testing/memory_network.h"
+#include "gateway/gateway.h"
+#include "placement/placement.h"
+#include "worker/worker.h"
+
+namespace vectron::server {
+namespace {
+
+using ::testing::ElementsAre;
+using ::testing::IsEmpty;
+using ::testing::SizeIs;
+
+// Workers 1 to `node_count`. Node 1 also runs placement, the gateway and the engine.
+class BackupCluster {
+ public:
+  BackupCluster(uint64_t node_count, const std::string& target_dir)
+      : network_({}, &SystemClock()),
+        pump_("network", ThreadPriority::kNormal,
+              [this] {
+                while (!stop_) {
+                  if (!network_.Pump())
+                    SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
+                }
+              }),
+        processes_(node_count) {
+    placement::PlacementOptions options{.dir = temp_.Join("placement"), .node = NodeId(1)};
+    for (uint64_t node = 1; node <= node_count; ++node) {
+      options.initial_members.push_back(
+          {.node = NodeId(node), .store = StoreId(node), .roles = {.placement = node == 1}});
+      StartHost(node);
+    }
+    placement_ =
+        placement::Placement::Start(options, {&SystemClock(), processes_[0].host.get(), &metrics_})
+            .value();
+    for (uint64_t node = 1; node <= node_count; ++node) StartWorker(node);
+    VECTRON_CHECK(WaitUntil([this] { return Map()->cluster_version == kClusterVersionMax; }));
+    const auto find_worker = [this](NodeId node) -> cluster::WorkerApi* {
+      return processes_[node.value() - 1].worker.get();
+    };
+    gateway = gateway::MakeGateway({.placement = placement_.get(),
+                                    .clock = &SystemClock(),
+                                    .metrics = &metrics_,
+                                    .node = NodeId(1),
+                                    .find_worker = find_worker,
+                                    .seed = 1});
+    engine =
+        backup::BackupEngine::Open({.default_dir = target_dir, .lease = std::chrono::seconds(5)},
+                                   &SystemClock(), &metrics_)
+            .value();
+    engine->Start({.clock = &SystemClock(),
+                   .placement = placement_.get(),
+                   .find_worker = find_worker,
+                   .cached_map = [this] { return Map(); },
+                   .gateway = gateway.get(),
+                   .scratch_dir = temp_.Join("scratch")});
+  }
+  ~BackupCluster() {
+    engine.reset();
+    for (Process& process : processes_) process.worker->Stop(SystemClock().Now());
+    placement_->Stop();
+    for (Process& process : processes_) process.host->Stop();
+    stop_ = true;
+    pump_.Join();
+  }
+
+  template <typename Condition>
+  static bool WaitUntil(const Condition& condition) {
+    for (const Deadline end = In(60); SystemClock().Now() < end;) {
+      if (condition()) return true;
+      SleepUntil(SystemClock().Now() + std::chrono::milliseconds(10));
+    }
+    return false;
+  }
+  static Deadline In(int seconds) { return SystemClock().Now() + std::chrono::seconds(seconds); }
+
+  cluster::ClusterMapPtr Map() {
+    return SyncCall<cluster::ClusterMapPtr>(
+               [this](auto done) { placement_->GetMap(In(30), std::move(done)); })
+        .value();
+  }
+  Status CreateUnchecked(const CollectionConfig& config) {
+    return SyncCall<cluster::CollectionInfo>([&](auto done) {
+             placement_->CreateCollection({config, {R"({"owner":"x"})", ""}}, In(30),
+                                          std::move(done));
+           })
+        .status();
+  }
+  Status Change(const cluster::ClusterChange& change) {
+    return SyncCall<uint64_t>(
+               [&](auto done) { gateway->ChangeCluster(change, In(30), std::move(done)); })
+        .status();
+  }
+  Status Write(const std::string& name, const WriteOp& op) {
+    const auto report = SyncCall<gateway::WriteReport>(
+        [&](auto done) { gateway->Write(name, op, {}, std::move(done)); });
+    return report.ok() ? report->status : report.status();
+  }
+  // Returns all points, or the ids in a set.
+  std::vector<Point> Scroll(const std::string& name, const std::string& id_set = "") {
+    const auto report = SyncCall<gateway::RecordsReport>([&](auto done) {
+      gateway->Scroll(name, {.limit = 1000, .id_set = id_set}, {id_set.empty(), id_set.empty()}, {},
+                      std::move(done));
+    });
+    EXPECT_EQ(report.status(), OkStatus());
+    if (!report.ok()) return {};
+    std::vector<Point> points;
+    for (const Record& record : report->records) {
+      points.push_back({record.id, record.vectors, record.payload});
+    }
+    return points;
+  }
+  template <typename Options>
+  backup::JobInfo Run(
+      StatusOr<backup::JobInfo> (backup::BackupService::*start)(Options, Callback<backup::JobInfo>),
+      const std::type_identity_t<Options>& options) {
+    return SyncCall<backup::JobInfo>(
+               [&](auto done) { VECTRON_CHECK_OK((*engine.*start)(options, std::move(done))); },
+               std::chrono::minutes(2))
+        .value();
+  }
+  void StopWorker(NodeId node) { processes_[node.value() - 1].worker->Stop(In(5)); }
+
+ private:
+  struct Process {
+    MetricsRegistry metrics;
+    std::unique_ptr<consensus::Host> host;
+    std::unique_ptr<worker::Worker> worker;
+  };
+
+  void StartHost(uint64_t node) {
+    Process& process = processes_[node - 1];
+    consensus::HostOptions options;
+    options.self = NodeId(node);
+    options.dir = temp_.Join(fmt::format("{}/raft", node));
+    options.disk_reserve_bytes = 0;
+    options.seed = node;
+    VECTRON_CHECK_OK(MakeDirectories(temp_.Join(std::to_string(node))));
+    process.host = consensus::Host::Open(options, {.clock = &SystemClock(),
+                                                   .transport = network_.TransportOf(NodeId(node)),
+                                                   .metrics = &process.metrics})
+                       .value();
+  }
+  void StartWorker(uint64_t node) {
+    Process& process = processes_[node - 1];
+    worker::WorkerOptions options;
+    options.node = NodeId(node);
+    options.store = StoreId(node);
+    options.roles.placement = node == 1;
+    options.dir = temp_.Join(fmt::format("{}/shards", node));
+    options.disk_reserve_bytes = 0;
+    options.index_thread_count = 1;
+    options.heartbeat = std::chrono::milliseconds(100);
+    process.worker = worker::Worker::Start(options, {&SystemClock(), process.host.get(),
+                                                     placement_.get(), &process.metrics})
+                         .value();
+  }
+
+  testing::TempDir temp_;
+  MetricsRegistry metrics_;
+  testing::MemoryNetwork network_;
+  std::atomic<bool> stop_{false};
+  Thread pump_;
+  std::vector<Process> processes_;
+  std::unique_ptr<placement::Placement> placement_;
+
+ public:
+  std::unique_ptr<gateway::Gateway> gateway;
+  std::unique_ptr<backup::BackupEngine> engine;
+};
+
+class BackupRestoreTest : public ::testing::Test {
+ protected:
+  using Service = backup::BackupService;
+
+  static Point MakePoint(uint64_t id) {
+    return {PointId(id), {{"", {static_cast<float>(id), 1}}}, fmt::format(R"({{"n":{}}})", id)};
+  }
+  static CollectionConfig Config(const std::string& name, uint32_t replication_factor) {
+    return {name, {{.dimension = 2}}, 2, replication_factor};
+  }
+
+  // Creates the collection "books" and backs it up as "first".
+  void FillAndBackUp(BackupCluster& cluster, uint32_t replication_factor) {
+    ASSERT_EQ(cluster.CreateUnchecked(Config("books", replication_factor)), OkStatus());
+    for (uint64_t id = 0; id < 200; ++id) points_.push_back(MakePoint(id));
+    points_[5].vectors.clear();
+    ASSERT_EQ(cluster.Write("books", UpsertPoints{points_}), OkStatus());
+    const std::vector<PointId> ids = {PointId(3), PointId(999)};
+    ASSERT_EQ(cluster.Write("books", ChangeIdSet{"liked", ChangeIdSet::Kind::kReplace, ids}),
+              OkStatus());
+    // Raises the shards' fences beyond the map versions of a new cluster.
+    for (int i = 0; i < 10; ++i) {
+      ASSERT_EQ(
+          cluster.Change(cluster::SetPayloadIndex{"books", fmt::format("f{}", i), PayloadIndex()}),
+          OkStatus());
+    }
+    ASSERT_EQ(cluster.Change(cluster::ChangeAliases{{{"live", "books"}}}), OkStatus());
+    const backup::JobInfo job = cluster.Run(&Service::Create, {.backup = first_});
+    ASSERT_EQ(job.error, OkStatus());
+    EXPECT_EQ(job.done_bytes, job.total_bytes);
+    EXPECT_EQ(job.done_shard_count, 2u);
+    first_reused_bytes_ = job.reused_bytes;
+  }
+
+  void ExpectRestored(BackupCluster& cluster, const std::string& name) {
+    EXPECT_TRUE(cluster.Scroll(name) == points_);
+    EXPECT_THAT(cluster.Scroll(name, "liked"), SizeIs(2));
+    const cluster::CollectionInfo info = cluster.Map()->collections.at(name);
+    EXPECT_THAT(info.payload_schema, SizeIs(10));
+    EXPECT_EQ(info.attributes.metadata, R"({"owner":"x"})");
+    // The gateway's write session has the same id and sequence numbers as in the old cluster.
+    ASSERT_EQ(cluster.Write(name, UpsertPoints{{MakePoint(500), MakePoint(501)}}), OkStatus());
+    EXPECT_THAT(cluster.Scroll(name), SizeIs(points_.size() + 2));
+  }
+
+  testing::TempDir target_;
+  const backup::BackupRef first_{"", "first"};
+  std::vector<Point> points_;
+  uint64_t first_reused_bytes_ = 0;  // Shards have some identical files.
+};
+
+TEST_F(BackupRestoreTest, RestoresIntoALargerClusterWithMoreReplicas) {
+  {
+    BackupCluster old(1, target_.path());
+    ASSERT_NO_FATAL_FAILURE(FillAndBackUp(old, 1));
+  }
+  BackupCluster fresh(3, target_.path());
+  const backup::JobInfo job =
+      fresh.Run(&Service::Restore, {.backup = first_, .replication_factor = 3});
+  ASSERT_EQ(job.error, OkStatus());
+  EXPECT_THAT(job.warnings, IsEmpty());
+  EXPECT_THAT(fresh.Map()->collections, SizeIs(1));
+  const cluster::CollectionInfo info = fresh.Map()->collections.at("books");
+  EXPECT_THAT(info.aliases, ElementsAre("live"));
+  ExpectRestored(fresh, "books");
+  for (const cluster::ShardInfo& shard : info.shards) {
+    const auto report = SyncCall<gateway::VerifyReport>(
+        [&](auto done) { fresh.gateway->VerifyShard("books", shard.id, {}, std::move(done)); });
+    ASSERT_EQ(report.status(), OkStatus());
+    ASSERT_THAT(report->replicas, SizeIs(3));
+    for (const auto& replica : report->replicas) {
+      ASSERT_EQ(replica.content.status(), OkStatus());
+      EXPECT_TRUE(replica.content == report->replicas.front().content);
+    }
+  }
+}
+
+TEST_F(BackupRestoreTest, RestoresUnderAnotherNameOrInPlaceOfTheOriginal) {
+  BackupCluster cluster(1, target_.path());
+  ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 1));
+  const backup::JobInfo second = cluster.Run(&Service::Create, {.collections = {"live"}});
+  ASSERT_EQ(second.error, OkStatus());
+  EXPECT_GT(second.reused_bytes, first_reused_bytes_);
+  ASSERT_EQ(cluster.Write("books", DeletePoints{{PointId(1)}}), OkStatus());
+
+  const backup::JobInfo resharded =
+      cluster.Run(&Service::Restore, {.backup = first_, .new_name = "copy", .shard_count = 3});
+  ASSERT_EQ(resharded.error, OkStatus());
+  EXPECT_THAT(resharded.warnings, ElementsAre(::testing::HasSubstr("alias 'live'")));
+  EXPECT_THAT(cluster.Map()->collections.at("copy").shards, SizeIs(3));
+  ExpectRestored(cluster, "copy");
+
+  EXPECT_EQ(ReasonOf(cluster.Run(&Service::Restore, {.backup = first_}).error),
+            Reason::kCollectionExists);
+  ASSERT_EQ(cluster.Run(&Service::Restore, {.backup = first_, .replace = true}).error, OkStatus());
+  EXPECT_TRUE(cluster.Scroll("live") == points_);
+  ExpectRestored(cluster, "books");
+}
+
+TEST_F(BackupRestoreTest, ACorruptBackupLeavesTheExistingCollectionUntouched) {
+  BackupCluster cluster(1, target_.path());
+  ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 1));
+  ASSERT_EQ(cluster.Run(&Service::Verify, first_).error, OkStatus());
+  const backup::Manifest manifest = cluster.engine->ReadManifest(first_).value();
+  const backup::BackupFile& file = manifest.collections[0].shards[1].files.back();
+  std::ofstream(target_.Join("files/" + file.sha256)) << std::string(file.size_bytes, '?');
+
+  EXPECT_EQ(ReasonOf(cluster.Run(&Service::Verify, first_).error), Reason::kCorruption);
+  for (const uint32_t shard_count : {2, 3}) {
+    const backup::JobInfo job = cluster.Run(
+        &Service::Restore, {.backup = first_, .shard_count = shard_count, .replace = true});
+    EXPECT_EQ(ReasonOf(job.error), Reason::kCorruption);
+  }
+  EXPECT_TRUE(cluster.WaitUntil([&] { return cluster.Map()->collections.size() == 1; }));
+  EXPECT_TRUE(cluster.Scroll("books") == points_);
+  ASSERT_EQ(cluster.Run(&Service::Delete, first_).error, OkStatus());
+  EXPECT_TRUE(std::filesystem::is_empty(target_.Join("files")));
+}
+
+TEST_F(BackupRestoreTest, BacksUpFromAnotherReplicaWhileOneIsDown) {
+  BackupCluster cluster(3, target_.path());
+  ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 3));
+  cluster.StopWorker(cluster.Map()->collections.at("books").shards[0].replicas[0].node);
+  const backup::JobInfo job = cluster.Run(&Service::Create, {.keep_count = 1});
+  ASSERT_EQ(job.error, OkStatus());
+  const std::vector<backup::BackupInfo> backups = cluster.engine->List("").value();
+  ASSERT_THAT(backups, SizeIs(1));
+  EXPECT_EQ(backups[0].backup.name, job.backup.name);
+  EXPECT_EQ(backups[0].collections.at(0).point_count, points_.size());
+}
+
+TEST_F(BackupRestoreTest, HidesAndDropsTheCollectionOfAnInterruptedRestore) {
+  BackupCluster cluster(1, target_.path());
+  ASSERT_EQ(cluster.CreateUnchecked(Config(MakeStagingName(7), 1)), OkStatus());
+  const auto listed = SyncCall<std::vector<cluster::CollectionInfo>>(
+      [&](auto done) { cluster.gateway->ListCollections(kNoDeadline, std::move(done)); });
+  EXPECT_THAT(listed.value(), IsEmpty());
+  const auto created = SyncCall<cluster::CollectionInfo>([&](auto done) {
+    cluster.gateway->CreateCollection({Config(MakeStagingName(8), 1)}, kNoDeadline,
+                                      std::move(done));
+  });
+  EXPECT_EQ(ReasonOf(created.status()), Reason::kInvalidArgument);
+  EXPECT_TRUE(cluster.WaitUntil([&] { return cluster.Map()->collections.empty(); }));
+}
+
+}  // namespace
+}  // namespace vectron::server
