@@ -207,6 +207,8 @@ StatusOr<StartedNode> StartNode(const server::ServeConfig& config, server::DataD
     if (!ports.ok() && ReasonOf(ports) != Reason::kDiskFull) return ports;
     VECTRON_ASSIGN_OR_RETURN(const bool joined, WaitJoined(node.get(), signals));
     if (!joined) return StartedNode{std::move(node), true};
+    if (const Status member = node->CheckStillMember(); !member.ok())
+      return RejectedByCluster(member);
     VECTRON_RETURN_IF_ERROR(node->Open());
     if (!ports.ok()) ports = write_ports();  // Open may have freed disk space
     if (!ports.ok()) VECTRON_LOG_WARN("{}", std::string(ports.message()));

@@ -26,6 +26,7 @@ vectron_library(vectron_placement
     admin_commands.cc
     pending_changes.cc
     placement.cc
+    recovery.cc
     scheduler.cc
   DEPS vectron_model vectron_consensus
   PRIVATE_DEPS vectron_catalog_proto)
@@ -46,6 +47,7 @@ if(VECTRON_BUILD_TESTS)
       admin_commands_test.cc
       placement_group_test.cc
       placement_test.cc
+      recovery_test.cc
       scheduler_simulation_test.cc
       scheduler_test.cc
       testing/pure_cluster.cc

@@ -615,6 +615,67 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
   return CommandResult{replacement.replica.value(), ++catalog->map_version};
 }
 
+// Replaces the fields that a cluster map has. The versions never decrease.
+void AdoptMapFields(const Catalog& newer, Catalog* catalog) {
+  catalog->map_version = std::max(catalog->map_version, newer.map_version);
+  catalog->cluster_version = std::max(catalog->cluster_version, newer.cluster_version);
+  catalog->collections = newer.collections;
+  catalog->nodes = newer.nodes;
+  catalog->placement = newer.placement;
+  catalog->tombstones = newer.tombstones;
+  catalog->api_keys = newer.api_keys;
+}
+
+// Moves every id counter well past the ids in use. A map does not show the ids of what was dropped.
+void SkipIds(Catalog* catalog) {
+  const auto raise = [](auto* next, auto used) { *next = std::max(*next, used); };
+  for (const auto& [node, info] : catalog->nodes) raise(&catalog->next_node, node);
+  for (const ShardReplica& replica : catalog->placement.replicas) {
+    raise(&catalog->next_replica, replica.replica);
+  }
+  for (const auto& [name, info] : catalog->collections) {
+    raise(&catalog->next_collection, info.id);
+    for (const cluster::ShardInfo& shard : info.shards) {
+      raise(&catalog->next_shard, shard.id);
+      for (const ShardReplica& replica : shard.replicas) {
+        raise(&catalog->next_replica, replica.replica);
+      }
+    }
+  }
+  catalog->next_node = NodeId(catalog->next_node.value() + kRecoveryNodeGap);
+  catalog->next_collection = CollectionId(catalog->next_collection.value() + kRecoveryIdGap);
+  catalog->next_shard = ShardId(catalog->next_shard.value() + kRecoveryIdGap);
+  catalog->next_replica = ReplicaId(catalog->next_replica.value() + kRecoveryIdGap);
+}
+
+StatusOr<CommandResult> Apply(const RecoverPlacement& command, int64_t, Catalog* catalog) {
+  const ShardReplica& member = command.member;
+  for (const ShardReplica& replica : catalog->placement.replicas) {
+    if (replica.replica == member.replica) return CommandResult{0, catalog->map_version};
+  }
+  if (!(command.newer.has_value() ? *command.newer : *catalog).nodes.contains(member.node)) {
+    return InvalidArgument(fmt::format("node {} does not exist", member.node.value()));
+  }
+  if (command.newer.has_value()) {
+    // A member that joined late may have received none of the log.
+    if (catalog->cluster_id.empty()) catalog->cluster_id = command.newer->cluster_id;
+    AdoptMapFields(*command.newer, catalog);
+  }
+  for (const NodeId node : command.lost_nodes) {
+    const auto found = catalog->nodes.find(node);
+    if (found != catalog->nodes.end()) RemovePermanently(&found->second, catalog);
+  }
+  // Other surviving members must delete their logs, which could still form a quorum.
+  for (const ShardReplica& replica : catalog->placement.replicas) {
+    if (replica.node != member.node) AddTombstone(kPlacementGroup, replica, catalog);
+  }
+  catalog->placement = {catalog->placement.conf_version + 1, {member}};
+  SkipIds(catalog);
+  RaiseClusterVersion(catalog);
+  catalog->map_version += kRecoveryVersionGap;
+  return CommandResult{0, catalog->map_version};
+}
+
 void RaiseShardFences(const Fence& fence, cluster::CollectionInfo* info) {
   for (cluster::ShardInfo& shard : info->shards) shard.fence.RaiseTo(fence);
 }
@@ -723,6 +784,19 @@ cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog) {
   map->tombstones.assign(catalog.tombstones.begin(), catalog.tombstones.end());
   for (const auto& [name, key] : catalog.api_keys) map->api_keys.emplace(key.secret_hash, key);
   return map;
+}
+
+Catalog CatalogOfMap(const cluster::ClusterMap& map) {
+  Catalog catalog;
+  catalog.map_version = map.version;
+  catalog.cluster_id = map.cluster_id;
+  catalog.cluster_version = map.cluster_version;
+  catalog.collections.insert(map.collections.begin(), map.collections.end());
+  for (const NodeInfo& info : map.nodes) catalog.nodes.emplace(info.node, info);
+  catalog.placement = map.placement;
+  catalog.tombstones.insert(map.tombstones.begin(), map.tombstones.end());
+  for (const auto& [hash, key] : map.api_keys) catalog.api_keys.emplace(key.name, key);
+  return catalog;
 }
 
 }  // namespace vectron::placement

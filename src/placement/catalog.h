@@ -153,6 +153,24 @@ struct RecoverShard {
   bool operator==(const RecoverShard&) const = default;
 };
 
+// What the lost majority may have used beyond anything that the survivors know of. Recovery skips
+// this many map versions and ids.
+inline constexpr uint64_t kRecoveryVersionGap = 1'000'000'000;
+inline constexpr uint64_t kRecoveryIdGap = 1'000'000;
+inline constexpr uint64_t kRecoveryNodeGap = 1'000;
+
+// Unsafe recovery of the placement group (ADR 64), and the first command that the recovered group
+// commits. `member` becomes the only member, and `lost_nodes` are removed permanently. It has no
+// effect if `member` is already in the group.
+struct RecoverPlacement {
+  cluster::ShardReplica member;
+  std::vector<NodeId> lost_nodes;
+  // A map that the survivor had missed, from CatalogOfMap. It replaces that part of the catalog.
+  std::optional<Catalog> newer = {};
+
+  bool operator==(const RecoverPlacement&) const = default;
+};
+
 // Both are keyed by collection name.
 using FenceScopes = std::map<std::string, FenceScope>;
 using FenceVersions = std::map<std::string, uint64_t>;
@@ -183,7 +201,7 @@ struct Command {
   std::variant<InitCluster, RegisterNode, SetNodeState, CreateCollection, DropCollection,
                SetReplicationFactor, ChangePlacement, UpdateReplicas, SetPayloadIndex, RecoverShard,
                ChangeSettings, ChangeAliases, RaiseFences, AbortChanges, CreateApiKey, RevokeApiKey,
-               PublishCollection>
+               PublishCollection, RecoverPlacement>
       body;
   // If set, the command fails with STALE_EPOCH unless these are exactly the fences that it needs;
   // success clears their collections' marks. A change of settings raises the fence once more.
@@ -216,5 +234,7 @@ Status CollectionExists(const CollectionConfig& config, const CollectionConfig& 
 
 // Extracts the part of the catalog that gateways and workers need.
 cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog);
+// The reverse. The fields that a map lacks keep their defaults.
+Catalog CatalogOfMap(const cluster::ClusterMap& map);
 
 }  // namespace vectron::placement

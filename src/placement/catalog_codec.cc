@@ -6,9 +6,6 @@
 namespace vectron::placement {
 namespace {
 
-using vectron::placement::FromProto;
-using vectron::placement::ToProto;
-
 StatusOr<cluster::CollectionInfo> StoredCollection(const pb::Collection& in) {
   VECTRON_ASSIGN_OR_RETURN(cluster::CollectionInfo info, FromProto(in));
   VECTRON_RETURN_IF_ERROR(
@@ -27,7 +24,16 @@ StatusOr<cluster::CollectionInfo> StoredCollection(const pb::Collection& in) {
   return info;
 }
 
-void ToProto(const Catalog& catalog, pb::Catalog* out) {
+Status CheckNodes(const std::vector<cluster::ShardReplica>& replicas, const Catalog& catalog) {
+  for (const cluster::ShardReplica& replica : replicas) {
+    if (!catalog.nodes.contains(replica.node)) return Malformed("list of nodes");
+  }
+  return OkStatus();
+}
+
+}  // namespace
+
+void CatalogToProto(const Catalog& catalog, pb::Catalog* out) {
   out->set_cluster_id(catalog.cluster_id);
   out->set_map_version(catalog.map_version);
   out->set_cluster_version(catalog.cluster_version);
@@ -50,14 +56,7 @@ void ToProto(const Catalog& catalog, pb::Catalog* out) {
   for (const auto& [name, key] : catalog.api_keys) ToProto(key, out->add_api_keys());
 }
 
-Status CheckNodes(const std::vector<cluster::ShardReplica>& replicas, const Catalog& catalog) {
-  for (const cluster::ShardReplica& replica : replicas) {
-    if (!catalog.nodes.contains(replica.node)) return Malformed("list of nodes");
-  }
-  return OkStatus();
-}
-
-StatusOr<Catalog> FromProto(const pb::Catalog& in) {
+StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in) {
   Catalog catalog;
   catalog.cluster_id = in.cluster_id();
   catalog.map_version = in.map_version();
@@ -103,12 +102,10 @@ StatusOr<Catalog> FromProto(const pb::Catalog& in) {
   return catalog;
 }
 
-}  // namespace
-
 std::string EncodeCheckpoint(const CheckpointState& state) {
   pb::Checkpoint out;
   out.set_applied_index(state.applied.value());
-  ToProto(state.catalog, out.mutable_catalog());
+  CatalogToProto(state.catalog, out.mutable_catalog());
   for (const consensus::SessionChange& change : state.sessions) {
     VECTRON_CHECK(change.value.has_value());
     pb::SessionEntry* entry = out.add_sessions();
@@ -122,7 +119,7 @@ StatusOr<CheckpointState> DecodeCheckpoint(std::string_view bytes) {
   VECTRON_ASSIGN_OR_RETURN(const pb::Checkpoint in, Parse<pb::Checkpoint>(bytes, "checkpoint"));
   CheckpointState state;
   state.applied = LogIndex(in.applied_index());
-  VECTRON_ASSIGN_OR_RETURN(state.catalog, FromProto(in.catalog()));
+  VECTRON_ASSIGN_OR_RETURN(state.catalog, CatalogFromProto(in.catalog()));
   for (const pb::SessionEntry& entry : in.sessions()) {
     state.sessions.push_back({entry.key(), entry.value()});
   }

@@ -168,6 +168,23 @@ StatusOr<RecoverShard> Decode(const pb::RecoverShard& in) {
   return RecoverShard{ShardId(in.shard()), in.conf_version(), ReplicaId(in.survivor())};
 }
 
+void Encode(const RecoverPlacement& command, pb::Command* out) {
+  pb::RecoverPlacement* body = out->mutable_recover_placement();
+  ToProto(command.member, body->mutable_member());
+  for (const NodeId node : command.lost_nodes) body->add_lost_nodes(node.value());
+  if (command.newer.has_value()) CatalogToProto(*command.newer, body->mutable_newer());
+}
+
+StatusOr<RecoverPlacement> Decode(const pb::RecoverPlacement& in) {
+  RecoverPlacement command;
+  VECTRON_ASSIGN_OR_RETURN(command.member, FromProto(in.member()));
+  for (const uint64_t node : in.lost_nodes()) command.lost_nodes.push_back(NodeId(node));
+  if (in.has_newer()) {
+    VECTRON_ASSIGN_OR_RETURN(command.newer, CatalogFromProto(in.newer()));
+  }
+  return command;
+}
+
 void Encode(const ChangeSettings& command, pb::Command* out) {
   ToProto(command, out->mutable_change_settings());
 }
@@ -266,6 +283,8 @@ Status DecodeBody(const pb::Command& in, Command* command) {
       return DecodeInto(in.set_payload_index(), command);
     case pb::Command::kRecoverShard:
       return DecodeInto(in.recover_shard(), command);
+    case pb::Command::kRecoverPlacement:
+      return DecodeInto(in.recover_placement(), command);
     case pb::Command::kChangeSettings:
       return DecodeInto(in.change_settings(), command);
     case pb::Command::kChangeAliases:

@@ -7,6 +7,7 @@
 #include "base/check.h"
 #include "base/error.h"
 #include "cluster/catalog_proto.h"
+#include "placement/catalog.h"
 
 // Serialization helpers shared by commands and checkpoints (catalog_codec.h).
 
@@ -21,6 +22,10 @@ using cluster::catalog_proto::FromProto;
 using cluster::catalog_proto::Malformed;
 using cluster::catalog_proto::NodeStateOf;
 using cluster::catalog_proto::ToProto;
+
+// Defined in catalog_codec.cc.
+void CatalogToProto(const Catalog& catalog, pb::Catalog* out);
+StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in);
 
 inline std::string Serialize(const google::protobuf::MessageLite& message) {
   std::string bytes;

@@ -29,6 +29,7 @@ vectron_library(vectron_server
     membership/local_status.cc
     membership/peer_network.cc
     membership/placement_member.cc
+    membership/placement_recovery.cc
     membership/readiness.cc
     node.cc
     tls_reloader.cc

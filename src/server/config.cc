@@ -150,6 +150,15 @@ Setting Addresses(std::string_view name, std::string_view help,
               }};
 }
 
+Status ParseLostNodes(std::string_view value, ServeConfig* config) {
+  for (const std::string& part : SplitCommas(value)) {
+    VECTRON_ASSIGN_OR_RETURN(const uint64_t node,
+                             ParseInteger(part, 1, std::numeric_limits<uint64_t>::max()));
+    config->lost_nodes.push_back(NodeId(node));
+  }
+  return OkStatus();
+}
+
 constexpr std::pair<std::string_view, bool cluster::Roles::*> kRoles[] = {
     {"placement", &cluster::Roles::placement},
     {"worker", &cluster::Roles::worker},
@@ -326,6 +335,20 @@ std::vector<Setting> ProcessSettings() {
                "use the same name on every node of the copy, and a new name for every copy",
        .parse = ParseCopyName,
        .show = [](const ServeConfig& config) { return config.copy_name; }},
+      Count("recover-placement",
+            "id of the surviving member from which to recover a placement group that permanently "
+            "lost its quorum; other nodes ignore it; requires --lost-nodes; 0 means no recovery",
+            &ServeConfig::recover_placement, 0, std::numeric_limits<int>::max()),
+      {.name = "lost-nodes",
+       .value_name = "N,...",
+       .help = "ids of all permanently lost nodes, which --recover-placement removes",
+       .repeatable = true,
+       .parse = ParseLostNodes,
+       .show = [](const ServeConfig&) { return std::string(); }},
+      Flag("accept-data-loss",
+           "perform --recover-placement; without this flag, the node only reports what could be "
+           "lost and exits",
+           &ServeConfig::accept_data_loss),
       {.name = "cors-origin",
        .value_name = "ORIGIN",
        .help = "origin allowed to call the REST API from a browser (CORS), e.g. "
@@ -701,6 +724,9 @@ Status CheckCombinedSettings(ServeConfig* config) {
   if (!config->join.empty() || !peers.empty()) config->internal_listen_required = true;
   if (config->rejoin && config->join.empty() && peers.empty()) {
     return InvalidArgument("--rejoin needs --peers or --join");
+  }
+  if ((config->recover_placement == 0) != config->lost_nodes.empty()) {
+    return InvalidArgument("--recover-placement and --lost-nodes must be given together");
   }
   if (config->roles == cluster::Roles{false, false, false}) {
     return InvalidArgument("--roles must include at least one role");

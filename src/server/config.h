@@ -56,6 +56,10 @@ struct ServeConfig {
   // What a data directory at a new address is. See membership/address_change.h.
   std::string moved_from;
   std::string copy_name;
+  // Unsafe recovery of the placement group. See membership/placement_recovery.h.
+  int recover_placement = 0;  // the survivor's node id; 0 means no recovery
+  std::vector<NodeId> lost_nodes;
+  bool accept_data_loss = false;
   cluster::Roles roles;
   TlsFiles client_tls;            // for REST and gRPC
   TlsFiles node_tls;              // for traffic between nodes

@@ -66,6 +66,16 @@ TEST(ConfigTest, BackupTargetsHaveUniqueNamesAndValidUrls) {
   }
 }
 
+TEST(ConfigTest, PlacementRecoveryNeedsASurvivorAndLostNodes) {
+  EXPECT_FALSE(ResolveConfig({{"recover-placement", {"1"}}}, {}, {}, "").ok());
+  EXPECT_FALSE(ResolveConfig({{"lost-nodes", {"2"}}}, {}, {}, "").ok());
+  const auto config =
+      ResolveConfig({{"recover-placement", {"1"}}, {"lost-nodes", {"2,3"}}}, {}, {}, "");
+  ASSERT_TRUE(config.ok()) << config.status();
+  EXPECT_EQ(config->lost_nodes, (std::vector{NodeId(2), NodeId(3)}));
+  EXPECT_FALSE(config->accept_data_loss);
+}
+
 TEST(ConfigTest, CorsOriginsAreAListOrAWildcard) {
   const auto origins = [](std::vector<std::string> values) {
     return ResolveConfig({{"cors-origin", std::move(values)}}, {}, {}, "");

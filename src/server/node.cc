@@ -29,6 +29,7 @@
 #include "server/membership/local_status.h"
 #include "server/membership/peer_network.h"
 #include "server/membership/placement_member.h"
+#include "server/membership/placement_recovery.h"
 #include "server/tls_reloader.h"
 #include "worker/worker.h"
 
@@ -248,6 +249,19 @@ Status Node::PollJoin() {
   return status;
 }
 
+Status Node::CheckStillMember() {
+  if (identity_.placement_replica == ReplicaId()) return OkStatus();
+  network_->channels()->SetCluster(identity_.cluster_id);
+  return ObserveRemoval(
+      FetchNewestMap(identity_, LoadCachedMap(dir_->path()), network_->channels()));
+}
+
+Status Node::ObserveRemoval(const cluster::ClusterMapPtr& map) {
+  Status status = CheckNotRemoved(identity_, map);
+  if (!status.ok()) SaveCachedMap(dir_->path(), map).IgnoreError();
+  return status;
+}
+
 Status Node::Open() {
   const Clock* clock = &SystemClock();
   opened_ = clock->Now();
@@ -265,6 +279,9 @@ Status Node::Open() {
                                     .metrics = metrics_.get(),
                                     .memory = &memory_}));
   local_status_ = std::make_unique<LocalStatus>(identity_.node, clock, host_.get());
+  VECTRON_RETURN_IF_ERROR(
+      MaybeRecoverPlacement(config_, MemberOptionsOf(config_, *dir_, files_).placement,
+                            {clock, host_.get(), metrics_.get()}, network_.get(), &identity_));
   placement_ = std::make_unique<PlacementMember>(
       MemberOptionsOf(config_, *dir_, files_),
       PlacementMember::Environment{
@@ -352,6 +369,12 @@ Status Node::RunMaintenance() {
   generation_->RunMaintenance();
   network_->PersistAddresses().IgnoreError();  // retried by the next call
   const cluster::ClusterMapPtr map = local_status_->Map();
+  const auto is_self = [this](const auto& member) { return member.node == identity_.node; };
+  if (map != nullptr &&
+      std::any_of(map->placement.replicas.begin(), map->placement.replicas.end(), is_self)) {
+    // The group may have been replaced while this node was cut off (ADR 64).
+    VECTRON_RETURN_IF_ERROR(ObserveRemoval(network_->maps()->Poll()));
+  }
   // A single-node cluster needs no cached map, because placement is local.
   const bool is_new_map =
       map != nullptr && (cached_map_ == nullptr || map->version != cached_map_->version);

@@ -81,8 +81,12 @@ class Node {
   // also reported to clients. Other errors are fatal.
   Status PollJoin();
 
+  // Call before Open. Returns INVALID_ARGUMENT if this is a placement member and another node knows
+  // that it was removed. Its own group cannot tell it that if a recovery has replaced the group.
+  Status CheckStillMember();
+
   // Opens the data and starts the Raft groups. Errors: CORRUPTION (with the location),
-  // INCOMPATIBLE_FORMAT.
+  // INCOMPATIBLE_FORMAT, and those of MaybeRecoverPlacement (membership/placement_recovery.h).
   Status Open();
 
   // Call repeatedly after Open. Returns OK once this node has done its part to bring its shards
@@ -132,6 +136,9 @@ class Node {
   cluster::NodeInfo Self() const;
   // Exports the cluster version of `map`, which may be null, and checks that this node supports it.
   Status ObserveClusterVersion(const cluster::ClusterMapPtr& map);
+  // Returns INVALID_ARGUMENT if `map`, which may be null, shows that this node was removed. Then it
+  // also saves the map, so that the next start fails even if no other node is reachable.
+  Status ObserveRemoval(const cluster::ClusterMapPtr& map);
   // Starts the shards from the cached cluster map if placement has been unreachable for too long.
   void MaybeResumeFromCachedMap();
   // Obtains a stateless gateway's first map, from placement or else from any other node.

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <chrono>
 #include <cstdint>
+#include <string_view>
 #include <utility>
 
 #include "cluster/peer/convert_placement.h"
@@ -12,6 +13,7 @@ namespace {
 
 constexpr size_t kPeersPerMapPoll = 3;
 constexpr std::chrono::seconds kMapPollTimeout{2};
+constexpr std::string_view kGetNewerMethod = "/vectron.peer.MapExchange/GetNewer";
 
 }  // namespace
 
@@ -52,11 +54,18 @@ ClusterMapPtr MapExchange::Poll() {
       if (map.ok() && *map != nullptr) placement_.Learn(*map);
     };
     channels_.Call(peers[next_peer_++ % peers.size()].get(),
-                   {.method = "/vectron.peer.MapExchange/GetNewer",
-                    .deadline = SystemClock().Now() + kMapPollTimeout},
+                   {.method = kGetNewerMethod, .deadline = SystemClock().Now() + kMapPollTimeout},
                    known_version, std::move(learn));
   }
   return known;
+}
+
+void FetchNewerMap(PeerChannels* channels, const NodeInfo& node, uint64_t known_version,
+                   Deadline deadline, Callback<ClusterMapPtr> done) {
+  const auto channel = channels->To(node.addresses.internal, {.store = node.store});
+  if (!channel.ok()) return done(channel.status());
+  channels->Call(channel->get(), {.method = kGetNewerMethod, .deadline = deadline}, known_version,
+                 std::move(done));
 }
 
 }  // namespace vectron::cluster

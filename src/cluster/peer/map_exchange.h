@@ -36,4 +36,8 @@ class MapExchange final : public ValueService {
   std::atomic<size_t> next_peer_{0};
 };
 
+// Asks `node` for its map. Returns UNAVAILABLE unless it has one newer than `known_version`.
+void FetchNewerMap(PeerChannels* channels, const NodeInfo& node, uint64_t known_version,
+                   Deadline deadline, Callback<ClusterMapPtr> done);
+
 }  // namespace vectron::cluster

@@ -274,7 +274,16 @@ std::shared_ptr<const PlacementClient::Members> PlacementClient::MakeMembers() {
   for (const NodeId node : nodes) members.push_back(MemberOf(node));
   // Include the seeds even if known nodes have the same addresses, because those nodes may have
   // been replaced.
-  for (const std::string& address : addresses_) members.push_back(MemberAt(address));
+  for (const std::string& address : addresses_) {
+    // A removed node may be part of the group that a recovery replaced (ADR 64). A new node at its
+    // address is reached through the directory.
+    const bool is_removed =
+        map_ != nullptr &&
+        std::any_of(map_->nodes.begin(), map_->nodes.end(), [&](const NodeInfo& info) {
+          return info.state == NodeState::kRemoved && info.addresses.internal == address;
+        });
+    if (!is_removed) members.push_back(MemberAt(address));
+  }
   std::stable_partition(members.begin(), members.end(),
                         [&](const Member& member) { return member.name == preferred; });
   return std::make_shared<const Members>(std::move(members));

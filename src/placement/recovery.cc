@@ -1,0 +1,168 @@
+#include "placement/recovery.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <filesystem>
+#include <memory>
+#include <system_error>
+#include <utility>
+
+#include "base/sync_call.h"
+#include "base/timer_queue.h"
+#include "placement/catalog_machine.h"
+#include "placement/group_client.h"
+
+namespace vectron::placement {
+namespace {
+
+constexpr std::chrono::seconds kRecoveryAttemptTimeout{10};
+constexpr int kRecoveryAttemptsMax = 5;
+
+// Whether the replicas that are not in state `excluded` keep a majority without the lost nodes.
+bool KeepsMajority(const std::vector<cluster::ShardReplica>& replicas,
+                   cluster::ReplicaState excluded, const std::set<NodeId>& lost) {
+  size_t voters = 0;
+  size_t remaining = 0;
+  for (const cluster::ShardReplica& replica : replicas) {
+    if (replica.state == excluded) continue;
+    ++voters;
+    remaining += lost.contains(replica.node) ? 0 : 1;
+  }
+  return 2 * remaining > voters;
+}
+
+// During a membership change, a group may need a majority of both the old and the new members.
+bool KeepsQuorum(const std::vector<cluster::ShardReplica>& replicas, const std::set<NodeId>& lost) {
+  return KeepsMajority(replicas, cluster::ReplicaState::kJoining, lost) &&
+         KeepsMajority(replicas, cluster::ReplicaState::kLeaving, lost);
+}
+
+Status CheckLostNodes(const RecoverySurvey& survey) {
+  const std::vector<cluster::NodeInfo>& nodes = survey.newest->nodes;
+  for (const NodeId node : survey.lost) {
+    if (std::none_of(nodes.begin(), nodes.end(),
+                     [node](const cluster::NodeInfo& info) { return info.node == node; })) {
+      return InvalidArgument(fmt::format("node {} does not exist", node.value()));
+    }
+    if (node == survey.survivor.node || survey.running.contains(node)) {
+      return InvalidArgument(
+          fmt::format("node {} is running, so it cannot be in --lost-nodes", node.value()));
+    }
+  }
+  if (!KeepsQuorum(survey.newest->placement.replicas, survey.lost)) return OkStatus();
+  return InvalidArgument(
+      "the placement group keeps its quorum without the lost nodes: start its other members, and "
+      "then remove the lost nodes with `vectron admin remove-worker`");
+}
+
+StatusOr<std::shared_ptr<CatalogMachine>> OpenExistingCatalog(const std::string& dir) {
+  std::error_code error;
+  if (!std::filesystem::exists(dir, error)) return Corruption(fmt::format("{} is missing", dir));
+  return CatalogMachine::Open({.dir = dir});
+}
+
+// Retries while the new replica elects itself and replays the log. The command is idempotent.
+Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, GroupClient* client) {
+  Status status;
+  for (int attempt = 0; attempt < kRecoveryAttemptsMax; ++attempt) {
+    status = SyncCall<CommandResult>([&](Callback<CommandResult> done) {
+               client->Change({clock.WallTimeMs(), command}, clock.Now() + kRecoveryAttemptTimeout,
+                              std::move(done));
+             }).status();
+    if (status.ok()) break;
+  }
+  return status;
+}
+
+}  // namespace
+
+std::vector<cluster::NodeInfo> UnconsultedNodes(const RecoverySurvey& survey) {
+  std::vector<cluster::NodeInfo> nodes = survey.newest->nodes;
+  std::erase_if(nodes, [&](const cluster::NodeInfo& info) {
+    return info.state == cluster::NodeState::kRemoved || info.node == survey.survivor.node ||
+           survey.lost.contains(info.node) || survey.consulted.contains(info.node);
+  });
+  return nodes;
+}
+
+StatusOr<RecoverPlacement> PlanRecovery(const RecoverySurvey& survey) {
+  const cluster::ClusterMap& map = *survey.newest;
+  bool is_member = false;
+  ReplicaId highest;
+  for (const cluster::ShardReplica& replica : map.placement.replicas) {
+    is_member |= replica.replica == survey.survivor.replica && replica.node == survey.survivor.node;
+    highest = std::max(highest, replica.replica);
+  }
+  if (!is_member) {
+    return InvalidArgument(
+        fmt::format("node {} is not a member of the placement group: recover from a node that is",
+                    survey.survivor.node.value()));
+  }
+  VECTRON_RETURN_IF_ERROR(CheckLostNodes(survey));
+  if (const auto silent = UnconsultedNodes(survey); !silent.empty()) {
+    return InvalidArgument(
+        fmt::format("node {} ({}) did not send its cluster map, which may be newer: start it, or "
+                    "add it to --lost-nodes if it is permanently lost",
+                    silent.front().node.value(), silent.front().addresses.internal));
+  }
+  RecoverPlacement command;
+  command.member = {ReplicaId(highest.value() + kRecoveryIdGap), survey.survivor.node};
+  command.lost_nodes.assign(survey.lost.begin(), survey.lost.end());
+  // Compare with the checkpoint, which is committed. The end of the log may reach a higher version
+  // with entries that a later leader overwrote.
+  if (map.version > survey.checkpoint_version) command.newer = CatalogOfMap(map);
+  return command;
+}
+
+std::string DescribeRecovery(const RecoverySurvey& survey) {
+  const cluster::ClusterMap& map = *survey.newest;
+  std::string text = fmt::format(
+      "node {} becomes the only member of the placement group, with map version {} and {} "
+      "collections. Later changes of metadata and API keys may be lost.",
+      survey.survivor.node.value(), map.version, map.collections.size());
+  for (const cluster::NodeInfo& info : map.nodes) {
+    if (!survey.lost.contains(info.node)) continue;
+    text += fmt::format("\n  node {} ({}) is removed, and its data can never be used again",
+                        info.node.value(), info.addresses.internal);
+  }
+  for (const auto& [name, info] : CatalogOfMap(map).collections) {
+    for (const cluster::ShardInfo& shard : info.shards) {
+      if (KeepsQuorum(shard.replicas, survey.lost)) continue;
+      const bool has_copy =
+          std::any_of(shard.replicas.begin(), shard.replicas.end(), [&](const auto& replica) {
+            return replica.state != cluster::ReplicaState::kJoining &&
+                   !survey.lost.contains(replica.node);
+          });
+      text += fmt::format("\n  shard {} of collection '{}' {}", shard.id.value(), name,
+                          has_copy ? "needs `vectron admin recover-shard`" : "loses all its data");
+    }
+  }
+  return text;
+}
+
+StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir) {
+  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine, OpenExistingCatalog(dir));
+  return machine->Map();
+}
+
+Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
+                      const PlacementEnvironment& environment) {
+  VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<CatalogMachine> machine,
+                           OpenExistingCatalog(options.dir));
+  // No Driver runs yet, so nothing is published or scheduled from the old catalog.
+  VECTRON_RETURN_IF_ERROR(environment.host->StartGroup(
+      {.group = kPlacementGroup, .self = command.member.replica, .successor_of = options.self},
+      machine));
+  TimerQueue timers("recovery", *environment.clock);
+  const auto client = std::make_shared<GroupClient>(
+      GroupClient::Environment{environment.clock, environment.host, &timers, machine, options.node},
+      options.seed | 1);
+  Status status = ProposeRecovery(command, *environment.clock, client.get());
+  client->Stop();
+  status.Update(environment.host->StopGroup(kPlacementGroup));
+  timers.Stop();
+  return status.ok() ? machine->WriteCheckpoint() : status;
+}
+
+}  // namespace vectron::placement

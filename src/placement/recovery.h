@@ -1,0 +1,49 @@
+#pragma once
+
+#include <cstdint>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "base/error.h"
+#include "base/ids.h"
+#include "cluster/placement_api.h"
+#include "placement/catalog.h"
+#include "placement/placement.h"
+
+// Unsafe recovery of a placement group that has permanently lost its quorum (ADR 64). It runs on a
+// surviving member, before Placement::Start.
+
+namespace vectron::placement {
+
+// What the survivor has found out about the cluster.
+struct RecoverySurvey {
+  cluster::ShardReplica survivor;
+  std::set<NodeId> lost;            // according to the operator
+  std::set<NodeId> running;         // the lost nodes that responded nevertheless
+  std::set<NodeId> consulted;       // the other nodes that sent their maps
+  cluster::ClusterMapPtr newest;    // of all those maps and the survivor's; not null
+  uint64_t checkpoint_version = 0;  // the map version of the survivor's checkpoint
+};
+
+// Returns the nodes that are neither lost, removed nor consulted. They may have acted on a map that
+// is newer than `survey.newest`.
+std::vector<cluster::NodeInfo> UnconsultedNodes(const RecoverySurvey& survey);
+
+// Returns INVALID_ARGUMENT, with a remedy, if recovery is unnecessary or could split the cluster.
+StatusOr<RecoverPlacement> PlanRecovery(const RecoverySurvey& survey);
+
+// Describes what the recovery would do and what could be lost, for the operator.
+std::string DescribeRecovery(const RecoverySurvey& survey);
+
+// Returns the map of the checkpoint in `dir`, which has version 0 if there is no checkpoint yet.
+// Errors: CORRUPTION, INCOMPATIBLE_FORMAT.
+StatusOr<cluster::ClusterMapPtr> LoadCheckpointedMap(const std::string& dir);
+
+// Converts the log of replica `options.self` into that of `command.member`, commits `command`, and
+// writes a checkpoint. Blocks, and leaves the group stopped. From then on, only the new replica can
+// start. After an error or a crash, call it again with the same member.
+Status CommitRecovery(const RecoverPlacement& command, const PlacementOptions& options,
+                      const PlacementEnvironment& environment);
+
+}  // namespace vectron::placement

@@ -1,0 +1,118 @@
+#include "placement/recovery.h"
+
+#include <gtest/gtest.h>
+
+#include <string>
+
+#include "placement/catalog_codec.h"
+#include "placement/testing/catalog_fixture.h"
+
+namespace vectron::placement {
+namespace {
+
+// Nodes 1 to 5 form the placement group. Node 1 is the survivor, and nodes 3 to 5 are lost.
+class PlacementRecoveryTest : public ::testing::Test {
+ protected:
+  PlacementRecoveryTest() {
+    testing::Must({1, InitCluster{"c1", testing::InitialMembers(5), 5}}, &catalog_);
+    Create("old", 2, &catalog_);
+    survey_.survivor = {ReplicaId(1), NodeId(1)};
+    survey_.lost = {NodeId(3), NodeId(4), NodeId(5)};
+    survey_.consulted = {NodeId(2)};
+    survey_.newest = MakeClusterMap(catalog_);
+    survey_.checkpoint_version = catalog_.map_version;
+  }
+
+  static void Create(const std::string& name, uint64_t node, Catalog* catalog) {
+    testing::Must({1, CreateCollection{testing::Config(name), {{NodeId(node)}}}}, catalog);
+  }
+
+  void Recover() {
+    const Command command{1, PlanRecovery(survey_).value()};
+    EXPECT_EQ(DecodeCommand(EncodeCommand(command)).value(), command);
+    testing::Must(command, &catalog_);
+    const Catalog recovered = catalog_;
+    testing::Must(command, &catalog_);
+    EXPECT_EQ(catalog_, recovered) << "repeating the command must have no effect";
+  }
+
+  static bool IsRefused(const RecoverySurvey& survey, const std::string& why) {
+    const Status status = PlanRecovery(survey).status();
+    return ReasonOf(status) == Reason::kInvalidArgument &&
+           std::string(status.message()).find(why) != std::string::npos;
+  }
+
+  Catalog catalog_;
+  RecoverySurvey survey_;
+};
+
+TEST_F(PlacementRecoveryTest, SurvivorBecomesTheOnlyMemberUnderANewId) {
+  Recover();
+  ASSERT_EQ(catalog_.placement.replicas.size(), 1u);
+  EXPECT_EQ(catalog_.placement.replicas[0].node, NodeId(1));
+  EXPECT_GT(catalog_.placement.replicas[0].replica, ReplicaId(5));
+  EXPECT_EQ(catalog_.nodes.at(NodeId(2)).state, cluster::NodeState::kUp);
+  EXPECT_EQ(ReasonOf(ApplyCommand({1, testing::Registration(3)}, &catalog_).status()),
+            Reason::kInvalidArgument);
+  // Only the other surviving member deletes anything.
+  ASSERT_EQ(catalog_.tombstones.size(), 1u);
+  EXPECT_EQ(*catalog_.tombstones.begin(),
+            (cluster::Tombstone{kPlacementGroup, ReplicaId(2), NodeId(2)}));
+}
+
+TEST_F(PlacementRecoveryTest, StaleSurvivorAdoptsTheNewestMapAndReusesNothing) {
+  Catalog lost = catalog_;
+  Create("seen", 2, &lost);
+  survey_.newest = MakeClusterMap(lost);
+  Create("unseen", 3, &lost);
+  testing::Must({1, testing::Registration(6)}, &lost);
+  // The survivor's log ends with entries that the majority overwrote.
+  Create("overwritten1", 1, &catalog_);
+  Create("overwritten2", 1, &catalog_);
+  Recover();
+  EXPECT_EQ(catalog_.collections.size(), 2u);
+  EXPECT_EQ(catalog_.collections.at("seen"), lost.collections.at("seen"));
+  EXPECT_GT(catalog_.map_version, lost.map_version);
+  EXPECT_GT(catalog_.next_node, lost.next_node);
+  EXPECT_GT(catalog_.next_collection, lost.next_collection);
+  EXPECT_GT(catalog_.next_shard, lost.next_shard);
+  EXPECT_GT(catalog_.next_replica, lost.next_replica);
+}
+
+TEST_F(PlacementRecoveryTest, CurrentSurvivorKeepsTheEndOfItsLog) {
+  Create("unpublished", 1, &catalog_);
+  Recover();
+  EXPECT_TRUE(catalog_.collections.contains("unpublished"));
+}
+
+TEST_F(PlacementRecoveryTest, RefusesWhatIsUnnecessaryOrUnsafe) {
+  RecoverySurvey survey = survey_;
+  survey.lost.erase(NodeId(3));
+  EXPECT_TRUE(IsRefused(survey, "keeps its quorum"));
+  survey = survey_;
+  survey.lost.insert(NodeId(9));
+  EXPECT_TRUE(IsRefused(survey, "node 9 does not exist"));
+  survey = survey_;
+  survey.lost.insert(NodeId(1));
+  EXPECT_TRUE(IsRefused(survey, "node 1 is running"));
+  survey = survey_;
+  survey.running = {NodeId(4)};
+  EXPECT_TRUE(IsRefused(survey, "node 4 is running"));
+  survey = survey_;
+  survey.consulted.clear();
+  EXPECT_TRUE(IsRefused(survey, "did not send its cluster map"));
+  survey = survey_;
+  survey.survivor.replica = ReplicaId(7);
+  EXPECT_TRUE(IsRefused(survey, "not a member"));
+}
+
+TEST_F(PlacementRecoveryTest, DescriptionNamesOnlyTheAffectedShards) {
+  Create("gone", 3, &catalog_);
+  survey_.newest = MakeClusterMap(catalog_);
+  const std::string text = DescribeRecovery(survey_);
+  EXPECT_NE(text.find("'gone' loses all its data"), std::string::npos) << text;
+  EXPECT_EQ(text.find("'old'"), std::string::npos) << text;
+}
+
+}  // namespace
+}  // namespace vectron::placement

@@ -1,0 +1,205 @@
+#include "server/membership/placement_recovery.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <future>
+#include <map>
+#include <memory>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "base/logging.h"
+#include "base/sync_call.h"
+#include "cluster/peer/hello.h"
+#include "cluster/peer/map_exchange.h"
+#include "placement/recovery.h"
+#include "server/membership/cached_map.h"
+
+namespace vectron::server {
+namespace {
+
+constexpr std::chrono::seconds kStartupPollTimeout{1};
+constexpr std::chrono::seconds kSurveyCallTimeout{2};
+constexpr std::chrono::milliseconds kSurveyRetryDelay{200};
+// Long enough for a node that has just started to fall back to its cached map.
+constexpr std::chrono::seconds kSurveyTimeMax{15};
+
+// Calls ask(node, deadline, done) for all nodes at once, and returns the successful responses.
+template <typename Response, typename Ask>
+std::map<NodeId, Response> AskNodes(const std::vector<cluster::NodeInfo>& nodes, Duration timeout,
+                                    Ask ask) {
+  const Deadline deadline = SystemClock().Now() + timeout;
+  std::map<NodeId, std::future<StatusOr<Response>>> pending;
+  for (const cluster::NodeInfo& node : nodes) {
+    const auto promise = std::make_shared<std::promise<StatusOr<Response>>>();
+    pending[node.node] = promise->get_future();
+    ask(node, deadline,
+        [promise](StatusOr<Response> response) { promise->set_value(std::move(response)); });
+  }
+  std::map<NodeId, Response> responses;
+  for (auto& [node, future] : pending) {
+    if (future.wait_for(deadline - SystemClock().Now()) != std::future_status::ready) continue;
+    StatusOr<Response> response = future.get();
+    if (response.ok()) responses.emplace(node, *std::move(response));
+  }
+  return responses;
+}
+
+std::map<NodeId, cluster::ClusterMapPtr> AskForMaps(const std::vector<cluster::NodeInfo>& nodes,
+                                                    uint64_t known_version, Duration timeout,
+                                                    cluster::PeerChannels* channels) {
+  return AskNodes<cluster::ClusterMapPtr>(
+      nodes, timeout, [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
+        cluster::FetchNewerMap(channels, node, known_version, deadline, std::move(done));
+      });
+}
+
+void KeepNewer(const cluster::ClusterMapPtr& map, const Identity& identity,
+               cluster::ClusterMapPtr* newest) {
+  if (map == nullptr || map->cluster_id != OriginOf(identity.cluster_id)) return;
+  if (*newest == nullptr || map->version > (*newest)->version) *newest = map;
+}
+
+bool ShowsRemoved(const cluster::ClusterMap& map, NodeId node) {
+  return std::any_of(map.nodes.begin(), map.nodes.end(), [node](const cluster::NodeInfo& info) {
+    return info.node == node && info.state == cluster::NodeState::kRemoved;
+  });
+}
+
+bool AreLostNodesRemoved(const placement::RecoverySurvey& survey) {
+  return std::all_of(survey.lost.begin(), survey.lost.end(),
+                     [&](NodeId node) { return ShowsRemoved(*survey.newest, node); });
+}
+
+// A recovering node serves no map, so two nodes that recover at once both fail this step.
+void ConsultNodes(const Identity& identity, cluster::PeerChannels* channels,
+                  placement::RecoverySurvey* survey) {
+  const Deadline deadline = SystemClock().Now() + kSurveyTimeMax;
+  while (!AreLostNodesRemoved(*survey) && SystemClock().Now() < deadline) {
+    const std::vector<cluster::NodeInfo> nodes = placement::UnconsultedNodes(*survey);
+    if (nodes.empty()) return;
+    const auto maps = AskForMaps(nodes, 0, kSurveyCallTimeout, channels);
+    for (const auto& [node, map] : maps) {
+      survey->consulted.insert(node);
+      KeepNewer(map, identity, &survey->newest);
+    }
+    if (maps.empty()) SleepUntil(SystemClock().Now() + kSurveyRetryDelay);
+  }
+}
+
+void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoverySurvey* survey) {
+  std::vector<cluster::NodeInfo> nodes = survey->newest->nodes;
+  std::erase_if(nodes, [&](const auto& info) { return !survey->lost.contains(info.node); });
+  const auto hellos = AskNodes<cluster::ProcessHello>(
+      nodes, kSurveyCallTimeout, [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
+        cluster::FetchHello(channels, node.addresses.internal, deadline, std::move(done),
+                            {.store = node.store});
+      });
+  for (const auto& [node, hello] : hellos) survey->running.insert(node);
+}
+
+// Catches members that only this node cannot reach, because the call is relayed by other nodes.
+Status CheckPlacementIsDown(cluster::PlacementApi* api) {
+  const auto map = SyncCall<cluster::ClusterMapPtr>(
+      [api](auto done) { api->GetMap(SystemClock().Now() + kSurveyCallTimeout, std::move(done)); });
+  if (!map.ok()) return OkStatus();
+  return InvalidArgument("the placement group has a quorum: there is nothing to recover");
+}
+
+// Returns the placement replica that the Raft log belongs to, or 0.
+ReplicaId PlacementReplicaInLog(const consensus::Host& host) {
+  for (const consensus::LocalReplica& replica : host.LocalReplicas()) {
+    if (replica.group == kPlacementGroup) return replica.self;
+  }
+  return ReplicaId();
+}
+
+Status RecordPlacementReplica(const std::string& data_dir, ReplicaId replica, Identity* identity) {
+  identity->placement_replica = replica;
+  return SaveIdentity(data_dir, *identity);
+}
+
+// Fills in what the data directory knows.
+Status SurveyLocalState(const std::string& data_dir, const cluster::ClusterMapPtr& checkpointed,
+                        const Identity& identity, placement::RecoverySurvey* survey) {
+  survey->survivor = {identity.placement_replica, identity.node};
+  if (checkpointed != nullptr) survey->checkpoint_version = checkpointed->version;
+  KeepNewer(checkpointed, identity, &survey->newest);
+  KeepNewer(LoadCachedMap(data_dir), identity, &survey->newest);
+  if (survey->newest != nullptr) return OkStatus();
+  return InvalidArgument(
+      "this node has saved no cluster map: start it without --recover-placement, stop it with "
+      "SIGTERM, and try again");
+}
+
+}  // namespace
+
+Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOptions options,
+                             const placement::PlacementEnvironment& environment,
+                             PeerNetwork* network, Identity* identity) {
+  if (config.recover_placement == 0) return OkStatus();
+  if (NodeId(static_cast<uint64_t>(config.recover_placement)) != identity->node) {
+    VECTRON_LOG_WARN("ignoring --recover-placement {}: this is node {}", config.recover_placement,
+                     identity->node.value());
+    return OkStatus();
+  }
+  const ReplicaId in_log = PlacementReplicaInLog(*environment.host);
+  const bool was_interrupted = in_log != identity->placement_replica;
+  cluster::ClusterMapPtr checkpointed;
+  if (in_log != ReplicaId()) {
+    VECTRON_ASSIGN_OR_RETURN(checkpointed, placement::LoadCheckpointedMap(options.dir));
+    const std::vector<cluster::ShardReplica> alone = {{in_log, identity->node}};
+    if (was_interrupted && checkpointed->placement.replicas == alone) {
+      return RecordPlacementReplica(config.data_dir, in_log, identity);
+    }
+  }
+  placement::RecoverySurvey survey;
+  survey.lost.insert(config.lost_nodes.begin(), config.lost_nodes.end());
+  VECTRON_RETURN_IF_ERROR(SurveyLocalState(config.data_dir, checkpointed, *identity, &survey));
+  ConsultNodes(*identity, network->channels(), &survey);
+  if (AreLostNodesRemoved(survey)) {
+    VECTRON_LOG_WARN("ignoring --recover-placement: the lost nodes have already been removed");
+    return OkStatus();
+  }
+  ProbeLostNodes(network->channels(), &survey);
+  VECTRON_ASSIGN_OR_RETURN(placement::RecoverPlacement command, placement::PlanRecovery(survey));
+  if (in_log == ReplicaId()) return InvalidArgument("this node has no log of the placement group");
+  VECTRON_RETURN_IF_ERROR(CheckPlacementIsDown(network->placement()));
+  const std::string description = placement::DescribeRecovery(survey);
+  if (!config.accept_data_loss) {
+    return InvalidArgument(
+        fmt::format("nothing was changed. With --accept-data-loss, {}", description));
+  }
+  VECTRON_LOG_WARN("unsafe recovery: {}", description);
+  if (was_interrupted) command.member.replica = in_log;
+  options.node = identity->node;
+  options.self = identity->placement_replica;
+  VECTRON_RETURN_IF_ERROR(placement::CommitRecovery(command, options, environment));
+  return RecordPlacementReplica(config.data_dir, command.member.replica, identity);
+}
+
+cluster::ClusterMapPtr FetchNewestMap(const Identity& identity, cluster::ClusterMapPtr known,
+                                      cluster::PeerChannels* channels) {
+  std::vector<cluster::NodeInfo> nodes = NodesOf(identity.known_nodes());
+  std::erase_if(nodes, [&](const cluster::NodeInfo& info) { return info.node == identity.node; });
+  const uint64_t version = known == nullptr ? 0 : known->version;
+  for (const auto& [node, map] : AskForMaps(nodes, version, kStartupPollTimeout, channels)) {
+    KeepNewer(map, identity, &known);
+  }
+  return known;
+}
+
+Status CheckNotRemoved(const Identity& identity, const cluster::ClusterMapPtr& map) {
+  if (map == nullptr || map->cluster_id != OriginOf(identity.cluster_id) ||
+      !ShowsRemoved(*map, identity.node)) {
+    return OkStatus();
+  }
+  return InvalidArgument(
+      fmt::format("node {} was permanently removed from this cluster; start it with an empty data "
+                  "directory to join as a new node",
+                  identity.node.value()));
+}
+
+}  // namespace vectron::server

@@ -1,0 +1,131 @@
+"""Recovery of a placement group that has permanently lost its quorum."""
+
+import json
+import re
+
+import workload
+from test_bootstrap import get, put
+from test_quorum_loss import wait_for
+
+from vectron_tools import ROOT
+
+RUNBOOK = ROOT / "docs/operations/runbooks/07-placement-lost-quorum.md"
+EXIT_REFUSED = 2
+EXIT_REJECTED = 5
+SMALL = {"vectors": {"size": 2, "distance": "Dot"}, "shard_number": 1, "replication_factor": 1}
+
+
+def runbook_commands():
+    """The arguments of each command in the runbook's recovery section, without local paths."""
+    section = RUNBOOK.read_text().split("\n## Recover from")[1].split("\n## ")[0]
+    commands = re.findall(r"^vectron (?:serve|admin) (.*)$", section.replace("\\\n", ""), re.M)
+    return [re.sub(r"--(config|data-dir) \S+", "", command).split() for command in commands]
+
+
+def spawn_with(node, flags):
+    """Starts the node with extra flags for this run only."""
+    args = node.args
+    node.args = [*args, *flags]
+    node.spawn()
+    node.args = args
+
+
+def placement_members(node):
+    """The placement group's members, or None while the node cannot reach a leader."""
+    done = node.client("admin", "status", "--json", check=False)
+    placement = json.loads(done.stdout)["placement"] if done.returncode == 0 else {}
+    return placement["replicas"] if "leader_node_id" in placement else None
+
+
+def rejoin_empty(node, seed):
+    node.wipe()
+    peers = node.args.index("--peers")
+    node.args[peers : peers + 2] = ["--join", seed.internal_address]
+    node.start()
+
+
+def test_runbook_recovers_a_cluster_from_one_of_three_nodes(cluster, make_collection):
+    status, dry_run, recover, recover_shard, verify = runbook_commands()
+    survivor, *lost = (cluster.node_of(node_id) for node_id in (1, 2, 3))
+    make_collection(survivor, shards=1)
+    for point in range(1, 21):
+        put(survivor, point, point)
+    cluster.wait_healthy()
+    cluster.check_replicas()
+
+    # A node that still runs cannot be declared lost.
+    lost[0].kill9()
+    survivor.stop()
+    spawn_with(survivor, recover)
+    assert survivor.wait_exit() == EXIT_REFUSED
+    assert "node 3 is running" in survivor.log_tail()
+    survivor.start()
+    lost[1].kill9()
+
+    wait_for(lambda: "no quorum" in survivor.client("admin", *status, check=False).stdout)
+    survivor.stop()
+    spawn_with(survivor, dry_run)
+    assert survivor.wait_exit() == EXIT_REFUSED
+    assert "nothing was changed" in survivor.log() and "recover-shard" in survivor.log_tail()
+    spawn_with(survivor, recover)
+    survivor.wait_ports()
+    wait_for(lambda: survivor.client("admin", *recover_shard, check=False).returncode == 0)
+    survivor.wait_ready()
+    assert [get(survivor, point) for point in range(1, 21)] == list(range(1, 21))
+
+    # The old members would have a quorum, but neither starts, even once the survivor is gone.
+    for _ in range(2):
+        for node in lost:
+            node.spawn()
+        assert [node.wait_exit() for node in lost] == [EXIT_REJECTED] * 2
+        survivor.kill9()
+
+    # Flags that were left in place do nothing.
+    spawn_with(survivor, recover)
+    survivor.wait_ready()
+    assert "ignoring --recover-placement" in survivor.log()
+    for node in lost:
+        rejoin_empty(node, survivor)
+    cluster.wait_healthy()
+    wait_for(lambda: len(placement_members(survivor) or []) == 3)
+    wait_for(lambda: survivor.client("admin", "status", "--check", check=False).returncode == 0)
+    survivor.client("admin", *verify)
+    for node in lost:  # waits until the node is a voter
+        workers = node.admin("status")["workers"]
+        address = node.internal_address
+        node_id = max(each["node_id"] for each in workers if each["internal_address"] == address)
+        survivor.client("admin", "add-placement", "--node", node_id)
+    survivor.kill9()
+    assert get(lost[0], 20) == 20
+    wait_for(lambda: lost[0].http("GET", "/collections")[0] == 200)
+
+
+def test_stale_survivor_and_old_majority_that_was_only_suspended(make_cluster, make_collection):
+    roles = [*[["--roles", "placement,gateway"]] * 3, ["--roles", "worker,gateway"]]
+    cluster = make_cluster(4, node_args=roles)
+    survivor, *lost, worker = (cluster.node_of(node_id) for node_id in (1, 2, 3, 4))
+
+    # The survivor misses a collection, its fence and an API key.
+    survivor.stop()
+    wait_for(lambda: placement_members(worker))
+    make_collection(worker, shards=1)
+    index = {"field_name": "value", "field_schema": "integer"}
+    assert worker.http("PUT", f"/collections/{workload.COLLECTION}/index", index)[0] == 200
+    put(worker, 1, 11)
+    key = worker.admin("keys", "create", "--name", "app", "--global", "read")["key"]
+    for node in lost:
+        node.pause()
+
+    spawn_with(survivor, ["--recover-placement=1", "--lost-nodes=2,3", "--accept-data-loss"])
+    survivor.wait_ready()
+    assert get(survivor, 1) == 11
+    assert survivor.admin("keys", "list") == {"keys": [key]}
+    wait_for(lambda: survivor.http("PUT", "/collections/new", SMALL)[0] in (200, 409))
+    assert len({shard["shard_id"] for shard in survivor.admin("shards")["shards"]}) == 2
+
+    for node in lost:
+        node.resume()
+    assert [node.wait_exit() for node in lost] == [EXIT_REJECTED] * 2
+    put(worker, 1, 12)
+    assert [get(node, 1) for node in (survivor, worker)] == [12, 12]
+    assert len(worker.http("GET", "/collections")[1]["result"]["collections"]) == 2
