@@ -11,7 +11,7 @@ option(VECTRON_ARCHIVES "Link libraries statically where an archive is available
 
 # These parse untrusted network input, so they must get security fixes through system updates.
 # Archives that call them, such as gRPC's, resolve to the same shared libraries.
-set(VECTRON_ALWAYS_SHARED "/lib(ssl|crypto|jwt|nghttp2|curl)\\.so")
+set(VECTRON_ALWAYS_SHARED "/lib(ssl|crypto|jwt|nghttp2|curl|archive|pugixml)\\.so")
 
 # Sets `result` to the static archive next to a shared library, or to `library` itself if there is
 # no archive, the library must stay shared, or VECTRON_ARCHIVES is off.

@@ -1,6 +1,7 @@
 vectron_library(vectron_backup
   COLD
   SOURCES
+    archive.cc
     backup_engine.cc
     cluster_access.cc
     create_backup.cc
@@ -13,11 +14,13 @@ vectron_library(vectron_backup
     repository.cc
     reshard.cc
     restore_backup.cc
+    s3_store.cc
     staging_collection.cc
     streams.cc
     target_lock.cc
   DEPS vectron_model
-  PRIVATE_DEPS vectron_catalog_proto vectron_cluster vectron_gateway vectron_proto_internal
+  PRIVATE_DEPS vectron_archive vectron_net_http vectron_pugixml
+               vectron_catalog_proto vectron_cluster vectron_gateway vectron_proto_internal
                vectron_shard vectron_storage)
 
 vectron_test(backup_test

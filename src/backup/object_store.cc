@@ -1,10 +1,12 @@
 #include "backup/object_store.h"
 
 #include "backup/directory_store.h"
+#include "backup/s3_store.h"
 
 namespace vectron::backup {
 
 StatusOr<std::unique_ptr<ObjectStore>> OpenObjectStore(std::string_view url) {
+  if (url.starts_with("s3://")) return OpenS3Store(url);
   constexpr std::string_view kFileScheme = "file://";
   if (url.starts_with(kFileScheme)) url.remove_prefix(kFileScheme.size());
   if (url.starts_with('/')) return MakeDirectoryStore(std::string(url));

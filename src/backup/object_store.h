@@ -52,8 +52,8 @@ class ObjectStore {
   virtual Status DeleteIncomplete(const std::string& prefix) = 0;
 };
 
-// Opens the store at `url`: an absolute path, or file:// followed by one. Does not access the
-// store. Returns INVALID_ARGUMENT for a malformed URL.
+// Opens the store at `url`: an absolute path, file:// followed by one, or an S3 URL (see
+// OpenS3Store). Does not access the store. Returns INVALID_ARGUMENT for a malformed URL.
 StatusOr<std::unique_ptr<ObjectStore>> OpenObjectStore(std::string_view url);
 
 }  // namespace vectron::backup

@@ -33,6 +33,13 @@ if(VECTRON_SANITIZE MATCHES thread AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(vectron_net PRIVATE -Wno-tsan)
 endif()
 
+# Separate, so that only its users load libcurl.
+vectron_library(vectron_net_http
+  COLD
+  SOURCES http/http_client.cc
+  DEPS vectron_base
+  PRIVATE_DEPS vectron_curl)
+
 vectron_test(net_test
   SOURCES event_loop_test.cc listener_test.cc
   DEPS vectron_net)

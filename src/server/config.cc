@@ -374,7 +374,8 @@ std::vector<Setting> ProcessSettings() {
        .show = ShowLabels},
       {.name = "backup-target",
        .value_name = "NAME=URL",
-       .help = "named location for backups, such as an absolute path; may be repeated; unless it "
+       .help = "named location for backups, an absolute path or an s3:// URL; may be repeated; "
+               "unless it "
                "is redefined, the target default is the directory backups in --data-dir",
        .repeatable = true,
        .parse = ParseBackupTarget,

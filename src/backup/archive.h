@@ -1,0 +1,42 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+
+#include "backup/backup_service.h"
+#include "backup/manifest.h"
+#include "backup/object_store.h"
+#include "base/error.h"
+
+// A backup as one file, for download and upload. An archive is an uncompressed tar file with the
+// entry "manifest", followed by "files/<sha256>" for each of the manifest's distinct files. These
+// functions block, and hold only the manifest and one buffer in memory.
+
+namespace vectron::backup {
+
+// Returns the exact number of bytes that WriteArchive produces.
+uint64_t ArchiveBytes(const Manifest& manifest);
+
+using ArchiveFileOpener = std::function<StatusOr<std::unique_ptr<ByteSource>>(const BackupFile&)>;
+using ArchiveSink = std::function<Status(std::string_view bytes)>;
+
+// Passes the archive to `sink` in pieces of at most 1 MiB. The bytes depend only on the manifest
+// and the files. Returns the first error of `open`, a file or `sink`, and then writes nothing more.
+Status WriteArchive(const Manifest& manifest, const ArchiveFileOpener& open,
+                    const ArchiveSink& sink);
+
+using ArchiveImporter = std::function<StatusOr<std::unique_ptr<BackupImport>>(Manifest)>;
+
+// Reads `source` to its end, and adds the files to the import that `begin` returns for the
+// manifest. The caller commits the import.
+//
+// The archive is untrusted. No name in it is used as a path, and it cannot expand to more than its
+// own size. Returns CORRUPTION for anything but the entries described above, INCOMPATIBLE_FORMAT,
+// or the error of `source`, `begin` or the import.
+StatusOr<std::unique_ptr<BackupImport>> ReadArchive(ByteSource* source,
+                                                    const ArchiveImporter& begin);
+
+}  // namespace vectron::backup

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <memory>
+#include <string_view>
+
+#include "backup/object_store.h"
+#include "base/error.h"
+
+namespace vectron::backup {
+
+// Opens a store in S3 or a compatible service, without accessing the network. `url` has the form
+//
+//   s3://BUCKET[/PREFIX][?endpoint=URL][&region=REGION][&ca_cert=FILE]
+//
+// The parameters default to AWS_ENDPOINT_URL, AWS_REGION and AWS_CA_BUNDLE in the environment, and
+// then to Amazon S3, us-east-1 and the system's certificates. The credentials come from
+// AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN.
+//
+// Objects move in parts, and each part is retried separately. A transfer holds one part in memory:
+// 16 MiB, or 1/10,000 of the object if that is more.
+//
+// Returns INVALID_ARGUMENT if the URL is malformed or there are no credentials. No error contains
+// credentials.
+StatusOr<std::unique_ptr<ObjectStore>> OpenS3Store(std::string_view url);
+
+}  // namespace vectron::backup

@@ -1,0 +1,67 @@
+#pragma once
+
+#include <chrono>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "base/error.h"
+#include "base/mutex.h"
+#include "base/string_map.h"
+
+namespace vectron::net {
+
+struct HttpClientOptions {
+  std::string ca_file;  // PEM certificates to trust instead of the system's. May be empty.
+  // The name that the server's certificate must have. Empty means the URL's host.
+  std::string tls_server_name;
+  std::chrono::seconds connect_timeout{5};
+  std::chrono::seconds stall_timeout{20};     // A request fails after this long without progress.
+  std::chrono::seconds request_timeout{600};  // Bounds a request that progresses too slowly.
+  size_t response_bytes_max = 64 << 20;
+
+  // If set, requests to S3 are signed with AWS Signature Version 4.
+  struct AwsSigning {
+    std::string region;
+    std::string access_key_id;
+    std::string secret_access_key;
+  } aws;
+};
+
+// A blocking HTTP and HTTPS client on libcurl, with bodies in memory. It reuses connections and
+// never follows redirects. Thread-safe.
+class HttpClient {
+ public:
+  struct Request {
+    std::string method;
+    std::string url;
+    std::vector<std::string> headers;  // Each is "Name: value".
+    std::string_view body;             // Sent only with POST and PUT.
+  };
+  struct Response {
+    int status = 0;
+    StringMap<std::string> headers;  // By lowercase name.
+    std::string body;
+  };
+
+  explicit HttpClient(HttpClientOptions options);
+
+  // Returns the response, whatever its status code, or UNAVAILABLE if there is no complete one.
+  StatusOr<Response> Send(const Request& request);
+
+ private:
+  using Handle = std::unique_ptr<void, void (*)(void*)>;
+
+  Handle TakeHandle();
+
+  const HttpClientOptions options_;
+  Mutex mutex_;
+  // Each keeps its connection open. There are at most as many as there were concurrent requests.
+  std::vector<Handle> idle_handles_ ABSL_GUARDED_BY(mutex_);
+};
+
+// Percent-encodes all but the unreserved characters of RFC 3986.
+std::string PercentEncode(std::string_view text);
+
+}  // namespace vectron::net
