@@ -537,7 +537,7 @@ def test_unsupported_features_are_named_in_the_error(client, filled, make_collec
         models.VectorParams(size=2, distance=models.Distance.DOT, datatype=models.Datatype.FLOAT16),
     )
     assert code == 400 and "float32" in text
-    code, text = expect_error(client.create_snapshot, filled)
+    code, text = expect_error(client.create_full_snapshot)
     assert code == 400 and "/snapshots is not supported" in text
 
 

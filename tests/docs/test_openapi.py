@@ -27,6 +27,8 @@ OPERATIONS = {
     operation["operationId"]: (method.upper(), path.format(**PATH_PARAMETERS), operation)
     for path, methods in SPEC["paths"].items()
     for method, operation in methods.items()
+    # These depend on each other, so tests/backup checks them in order.
+    if operation["tags"][0] not in ("Backups", "Snapshots")
 }
 
 

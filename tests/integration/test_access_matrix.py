@@ -41,6 +41,21 @@ REST_RULES = {
     "PUT /cluster/keys/{key_name}": MANAGE_CLUSTER,
     "DELETE /cluster/keys/{key_name}": MANAGE_CLUSTER,
     "POST /collections/aliases": MANAGE_CLUSTER,
+    "GET /backups": MANAGE_CLUSTER,
+    "POST /backups": MANAGE_CLUSTER,
+    "GET /backups/{backup_name}": MANAGE_CLUSTER,
+    "DELETE /backups/{backup_name}": MANAGE_CLUSTER,
+    "POST /backups/{backup_name}/verify": MANAGE_CLUSTER,
+    "POST /backups/{backup_name}/restore": MANAGE_CLUSTER,
+    "GET /backup-jobs": MANAGE_CLUSTER,
+    "GET /backup-jobs/{job_id}": MANAGE_CLUSTER,
+    "DELETE /backup-jobs/{job_id}": MANAGE_CLUSTER,
+    "GET ~/snapshots": MANAGE_CLUSTER,
+    "POST ~/snapshots": MANAGE_CLUSTER,
+    "GET ~/snapshots/{snapshot_name}": MANAGE_CLUSTER,
+    "DELETE ~/snapshots/{snapshot_name}": MANAGE_CLUSTER,
+    "POST ~/snapshots/upload": MANAGE_CLUSTER,
+    "PUT ~/snapshots/recover": MANAGE_CLUSTER,
     "PUT ~": MANAGE,
     "PATCH ~": MANAGE,
     "DELETE ~": MANAGE,
@@ -147,6 +162,7 @@ OPERATIONS = {
     for method, operation in methods.items()
 }
 PARAMETERS = {"id": 1, "name": "team-a", "field_name": "color", "key_name": "example"}
+PARAMETERS |= {"backup_name": "missing", "snapshot_name": "missing", "job_id": "missing"}
 GRPC_DENIALS = {"UNAUTHENTICATED": 401, "PERMISSION_DENIED": 403, "COLLECTION_NOT_FOUND": 404}
 
 

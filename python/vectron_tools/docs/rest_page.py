@@ -63,10 +63,11 @@ def _operation(request, operation, components):
     yield _parameters(each for each in parameters if "$ref" not in each)
 
     if "requestBody" in operation:
-        body = operation["requestBody"]["content"]["application/json"]
+        body = next(iter(operation["requestBody"]["content"].values()))
         yield f"**Request body:** {_type(body['schema'])}"
         yield _fields_table(_fields(body["schema"]), schemas)
-        yield f"```json\n{_json(body['example'])}\n```"
+        if "example" in body:
+            yield f"```json\n{_json(body['example'])}\n```"
 
     response = operation["responses"]["200"]
     [content] = response["content"].values()

@@ -7,10 +7,13 @@ vectron_library(vectron_api_rest
   SOURCES
     alias_routes.cc
     api_key_routes.cc
+    backup_call.cc
+    backup_routes.cc
     call.cc
     call_options.cc
     cluster_routes.cc
     collection_routes.cc
+    dialect/backup_json.cc
     dialect/cluster_json.cc
     dialect/collection_json.cc
     dialect/fields.cc
@@ -31,6 +34,7 @@ vectron_library(vectron_api_rest
     http/connection.cc
     http/cors.cc
     http/media_type.cc
+    http/multipart.cc
     http/response.cc
     http/server.cc
     http/url.cc
@@ -42,11 +46,12 @@ vectron_library(vectron_api_rest
     rest_metrics.cc
     router.cc
     service_routes.cc
+    snapshot_routes.cc
     write_report.cc
     write_routes.cc
     "${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"
   DEPS vectron_auth vectron_gateway
-  PRIVATE_DEPS vectron_net Boost::headers)
+  PRIVATE_DEPS vectron_backup vectron_net Boost::headers)
 target_compile_definitions(vectron_api_rest PRIVATE VECTRON_VERSION="${PROJECT_VERSION}")
 
 vectron_test(rest_test
@@ -56,6 +61,7 @@ vectron_test(rest_test
     dialect/decode_budget_test.cc
     http/cors_test.cc
     http/media_type_test.cc
+    http/multipart_test.cc
     http/server_test.cc
     http/test_client.cc
     http/url_test.cc

@@ -12,6 +12,9 @@ HttpServerOptions MakeHttpOptions(const RestOptions& options, auth::AccessContro
   HttpServerOptions http = options.http;
   http.body_bytes_max = options.limits.request_bytes_max;
   http.connections_max = options.limits.connections_max;
+  http.streams_body = [router](std::string_view method, std::string_view target) {
+    return router->StreamsBody(method, target);
+  };
   http.on_rejected = [router](int status) { router->CountRejected(status); };
   http.authenticate = [access,
                        router](const HttpHead& head) -> StatusOr<std::shared_ptr<auth::Session>> {
@@ -33,7 +36,10 @@ RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
                .clock = clock,
                .limits = options.limits,
                .default_timeout = options.default_timeout,
-               .readiness = options.readiness},
+               .readiness = options.readiness,
+               .backups = options.backups,
+               .backup_pool = &backup_pool_,
+               .transfer_pool = &transfer_pool_},
       router_(registry, clock, options.decode_budget, options.default_timeout),
       server_(
           MakeHttpOptions(options, access, &router_),
@@ -49,6 +55,8 @@ RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
   AddIdSetRoutes(context_, &router_);
   AddGroupRoutes(context_, &router_);
   AddMatrixRoutes(context_, &router_);
+  AddBackupRoutes(context_, &router_);
+  AddSnapshotRoutes(context_, &router_);
   AddUnsupportedRoutes(&router_);
 }
 
@@ -61,6 +69,8 @@ uint16_t RestServer::port() const { return server_.port(); }
 void RestServer::Stop() {
   server_.Stop();
   router_.Stop();
+  backup_pool_.Stop();
+  transfer_pool_.Stop();
 }
 
 }  // namespace vectron::api::rest

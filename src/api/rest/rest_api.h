@@ -10,6 +10,7 @@
 #include "auth/access_control.h"
 #include "base/clock.h"
 #include "base/metrics.h"
+#include "base/thread_pool.h"
 #include "gateway/gateway.h"
 #include "model/limits.h"
 
@@ -39,6 +40,10 @@ struct RestContext {
   Limits limits;
   Duration default_timeout;
   ReadinessSource readiness = nullptr;
+  backup::BackupService* backups = nullptr;
+  // For handlers that block on a backup target. Long transfers must not delay the others.
+  ThreadPool* backup_pool = nullptr;
+  ThreadPool* transfer_pool = nullptr;
 };
 
 // Returns a function that adds a route whose handler receives `context`. The context must outlive
@@ -72,6 +77,8 @@ class RestServer {
   const Router& router() const { return router_; }
 
  private:
+  ThreadPool backup_pool_{{.name = "rest-backup", .thread_count = 2, .queue_count_max = 64}};
+  ThreadPool transfer_pool_{{.name = "rest-transfer", .thread_count = 2, .queue_count_max = 16}};
   const RestContext context_;
   Router router_;
   HttpServer server_;
@@ -89,6 +96,8 @@ void AddQueryRoutes(const RestContext& context, Router* router);
 void AddIdSetRoutes(const RestContext& context, Router* router);
 void AddGroupRoutes(const RestContext& context, Router* router);
 void AddMatrixRoutes(const RestContext& context, Router* router);
+void AddBackupRoutes(const RestContext& context, Router* router);
+void AddSnapshotRoutes(const RestContext& context, Router* router);
 // Registers the Qdrant routes that Vectron recognizes but does not support.
 void AddUnsupportedRoutes(Router* router);
 

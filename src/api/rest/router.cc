@@ -75,6 +75,7 @@ void Router::Add(std::string_view method, std::string_view pattern, RouteBody bo
   entry->pattern = pattern;
   entry->segments = std::move(target->segments);
   entry->body = body;
+  if (body == RouteBody::kStreamed) streamed_suffixes_.push_back(entry->segments.back());
   entry->handler = std::move(handler);
   entry->metrics = std::make_unique<RouteMetrics>(registry_, fmt::format("{} {}", method, pattern));
   entries_.push_back(std::move(entry));
@@ -91,6 +92,19 @@ bool Router::IsPublic(std::string_view method, std::string_view target) const {
   std::vector<std::string> allowed;
   const Entry* entry = parsed.ok() ? Find("GET", parsed->segments, &allowed) : nullptr;
   return entry != nullptr && entry->is_public;
+}
+
+bool Router::StreamsBody(std::string_view method, std::string_view target) const {
+  // Spares nearly all requests from being matched twice.
+  const auto is_in_target = [&](const std::string& text) {
+    return target.find(text) != std::string_view::npos;
+  };
+  if (std::none_of(streamed_suffixes_.begin(), streamed_suffixes_.end(), is_in_target))
+    return false;
+  const auto parsed = ParseTarget(target);
+  std::vector<std::string> allowed;
+  const Entry* entry = parsed.ok() ? Find(method, parsed->segments, &allowed) : nullptr;
+  return entry != nullptr && entry->body == RouteBody::kStreamed;
 }
 
 void Router::AddUnsupported(std::string_view method, std::string_view pattern) {

@@ -13,7 +13,8 @@
 
 namespace vectron::api::rest {
 
-enum class RouteBody { kNone, kJson };
+// With kStreamed, the handler reads the body with HttpExchange::ReadBody.
+enum class RouteBody { kNone, kJson, kStreamed };
 
 // Dispatches requests to route handlers. All routes must be added before the first request. After
 // that the router is read-only and thread-safe.
@@ -34,6 +35,9 @@ class Router {
 
   // Whether the request needs no credential. OPTIONS never does, because browsers send none.
   bool IsPublic(std::string_view method, std::string_view target) const;
+
+  // Whether the request is for a kStreamed route, whose last segment is written without escapes.
+  bool StreamsBody(std::string_view method, std::string_view target) const;
 
   // Dispatches a request. Handles 404, 405 and OPTIONS itself, and serves HEAD with the GET
   // handler.
@@ -63,6 +67,7 @@ class Router {
   const Budget::Options decode_budget_;
   const Duration default_timeout_;
   std::vector<std::unique_ptr<Entry>> entries_;
+  std::vector<std::string> streamed_suffixes_;       // The last segment of each kStreamed route.
   std::unique_ptr<RouteMetrics> unmatched_metrics_;  // Metrics of requests that match no route.
   // Parses large requests and encodes large responses. Connections bound its queues.
   const std::shared_ptr<FairExecutor> codec_;

@@ -44,6 +44,11 @@ class ConnectionExchange final : public HttpExchange {
         number_(number) {}
 
   ~ConnectionExchange() override {
+    if (streams_response_) {
+      loop_->Dispatch([connection = connection_, number = number_] {
+        if (const auto open = connection.lock()) open->EndPieces(number);
+      });
+    }
     if (responded_.exchange(true)) return;
     Send(MakeErrorResponse(Internal("the request was dropped without a response"), 0));
   }
@@ -52,10 +57,42 @@ class ConnectionExchange final : public HttpExchange {
 
   void Respond(HttpResponse response) override {
     if (responded_.exchange(true)) return;
+    streams_response_ = response.streamed_bytes > 0;
     Send(std::move(response));
   }
 
+  StatusOr<std::string> ReadBody() override {
+    return Await<std::string>([number = number_](HttpConnection* connection, auto promise) {
+      connection->ReadPiece(number, std::move(promise));
+    });
+  }
+
+  Status WriteBody(std::string piece) override {
+    if (piece.empty()) return OkStatus();
+    auto write = [number = number_, piece = std::move(piece)](HttpConnection* connection,
+                                                              auto promise) mutable {
+      connection->WritePiece(number, std::move(piece), std::move(promise));
+    };
+    return Await<bool>(std::move(write)).status();
+  }
+
  private:
+  // Runs `start`(connection, promise) on the loop, and waits until the promise is kept or dropped.
+  template <typename T, typename Start>
+  StatusOr<T> Await(Start start) {
+    std::promise<T> promise;
+    std::future<T> result = promise.get_future();
+    loop_->Post([connection = connection_, start = std::move(start),
+                 promise = std::move(promise)]() mutable {
+      if (const auto open = connection.lock()) start(open.get(), std::move(promise));
+    });
+    try {
+      return result.get();
+    } catch (const std::future_error&) {
+      return MakeError(Reason::kCancelled, "the connection ended during the transfer");
+    }
+  }
+
   void Send(HttpResponse response) {
     loop_->Dispatch(
         [connection = connection_, number = number_, response = std::move(response)]() mutable {
@@ -67,6 +104,7 @@ class ConnectionExchange final : public HttpExchange {
   const std::weak_ptr<HttpConnection> connection_;
   const uint64_t number_;
   std::atomic<bool> responded_{false};
+  std::atomic<bool> streams_response_{false};
 };
 
 }  // namespace
@@ -191,7 +229,7 @@ void HttpConnection::BeginRequest() {
   request_complete_ = false;
   parser_.emplace();
   parser_->header_limit(static_cast<uint32_t>(context_->options.header_bytes_max));
-  parser_->body_limit(context_->options.body_bytes_max);
+  parser_->body_limit(boost::none);  // See LimitBody.
   is_head_ = false;
   origin_.clear();
   SetTimer(context_->options.header_timeout);
@@ -208,10 +246,24 @@ void HttpConnection::ParseHeader() {
   // Record the origin even if the request is rejected, so that a web page can read the error.
   origin_ = ToStd(parser_->get()[http::field::origin]);
   if (error) return OnParseError(error);
+  if (!LimitBody()) return OnParseError(http::error::body_limit);
   skipped_empty_line_ = false;
   received_at_ = context_->clock->Now();
   if (!AcceptHeader() || !Authenticate()) return;
-  if (parser_->is_done()) return HandleRequest();
+  parser_->is_done() || streams_body_ ? HandleRequest() : BeginBody();
+}
+
+bool HttpConnection::LimitBody() {
+  const auto& header = parser_->get();
+  streams_body_ = !parser_->is_done() && context_->options.streams_body(
+                                             ToStd(header.method_string()), ToStd(header.target()));
+  if (streams_body_) return true;
+  // From here on, the parser checks only chunked bodies.
+  parser_->body_limit(context_->options.body_bytes_max);
+  return parser_->content_length().value_or(0) <= context_->options.body_bytes_max;
+}
+
+void HttpConnection::BeginBody() {
   state_ = State::kBody;
   body_timer_bytes_ = 0;
   SetTimer(context_->options.body_timeout);
@@ -219,6 +271,7 @@ void HttpConnection::ParseHeader() {
   // 10.1.1).
   const bool is_http_1_0 = parser_->get().version() < 11;
   if (is_http_1_0 || parser_->get()[http::field::expect].empty()) return ParseBody();
+  parser_->get().erase(http::field::expect);
   state_ = State::kContinue;
   out_head_ = "HTTP/1.1 100 Continue\r\n\r\n";
   out_written_bytes_ = 0;
@@ -293,6 +346,7 @@ void HttpConnection::ParseBody() {
                   fmt::format("the server is overloaded: buffered request bodies exceed {} bytes",
                               context_->options.bodies_bytes_max)));
   }
+  if (streams_body_ && (parser_->is_done() || bytes >= kTimerStepBytes)) return DeliverPiece();
   if (parser_->is_done()) return HandleRequest();
   if (bytes >= body_timer_bytes_ + kTimerStepBytes) {
     body_timer_bytes_ = bytes;
@@ -300,6 +354,23 @@ void HttpConnection::ParseBody() {
   }
   Read(std::clamp<uint64_t>(parser_->content_length_remaining().value_or(kReadBytes),
                             kHeaderReadBytes, kReadBytes));
+}
+
+void HttpConnection::ReadPiece(uint64_t request, std::promise<std::string> piece) {
+  if (state_ != State::kHandling || request != request_number_) return;
+  if (request_complete_) return piece.set_value("");
+  if (!parser_.has_value()) return;  // The response has begun.
+  incoming_piece_ = std::move(piece);
+  BeginBody();
+}
+
+void HttpConnection::DeliverPiece() {
+  state_ = State::kHandling;
+  timer_->Cancel();
+  request_complete_ = parser_->is_done();
+  ReleaseBodyBytes();
+  incoming_piece_->set_value(std::exchange(parser_->get().body(), {}));
+  incoming_piece_.reset();
 }
 
 void HttpConnection::OnParseError(ErrorCode error) {
@@ -323,9 +394,9 @@ void HttpConnection::HandleRequest() {
   auto& message = parser_->get();
   state_ = State::kHandling;
   timer_->Cancel();
-  request_complete_ = true;
+  request_complete_ = parser_->is_done();
   // Do not mistake an old client's trailing empty line for the start of its next request.
-  SkipEmptyLine();
+  if (request_complete_) SkipEmptyLine();
   keep_alive_ = message.keep_alive();
   is_head_ = message.method() == http::verb::head;
   HttpRequest request{
@@ -355,7 +426,9 @@ void HttpConnection::HandleRequest() {
   }
   exchange.reset();
   // Keep reading to notice a disconnect, unless the client has already sent its next request.
-  if (state_ == State::kHandling && buffer_.size() == 0) Read(kHeaderReadBytes);
+  if (state_ == State::kHandling && request_complete_ && buffer_.size() == 0) {
+    Read(kHeaderReadBytes);
+  }
 }
 
 void HttpConnection::SendResponse(uint64_t request, HttpResponse response) {
@@ -375,6 +448,7 @@ void HttpConnection::Write(HttpResponse response) {
   state_ = State::kWriting;
   ReleaseBodyBytes();
   parser_.reset();
+  incoming_piece_.reset();
   const bool within_limit = ReserveResponseBytes(is_head_ ? 0 : response.body.size());
   if (!within_limit && response.status == 200 && response.body.size() > kSmallResponseBytes) {
     ReleaseResponseBytes();
@@ -386,11 +460,11 @@ void HttpConnection::Write(HttpResponse response) {
         0);
     context_->options.on_rejected(response.status);
   }
-  if (!context_->allows_keep_alive.load()) keep_alive_ = false;
+  if (!context_->allows_keep_alive.load() || !request_complete_) keep_alive_ = false;
   out_head_ = fmt::format("HTTP/1.1 {} {}\r\n", response.status, HttpStatusText(response.status));
   if (response.status != 204) {
-    out_head_ += fmt::format("Content-Length: {}\r\nContent-Type: {}\r\n", response.body.size(),
-                             response.content_type);
+    out_head_ += fmt::format("Content-Length: {}\r\nContent-Type: {}\r\n",
+                             response.body.size() + response.streamed_bytes, response.content_type);
   }
   out_head_ += context_->options.cors.HeaderLines(origin_);
   for (const auto& [name, value] : response.headers) {
@@ -398,6 +472,35 @@ void HttpConnection::Write(HttpResponse response) {
   }
   out_head_ += keep_alive_ ? "Connection: keep-alive\r\n\r\n" : "Connection: close\r\n\r\n";
   out_body_ = is_head_ ? std::string() : std::move(response.body);
+  streamed_bytes_left_ = is_head_ ? 0 : response.streamed_bytes;
+  BeginWrite();
+}
+
+void HttpConnection::WritePiece(uint64_t request, std::string piece, std::promise<bool> taken) {
+  if (request != request_number_ || piece.size() > streamed_bytes_left_) return;
+  outgoing_piece_.emplace(OutgoingPiece{std::move(piece), std::move(taken)});
+  if (state_ == State::kHandling) WriteNextPiece();
+}
+
+void HttpConnection::WriteNextPiece() {
+  if (!outgoing_piece_.has_value()) {
+    state_ = State::kHandling;
+    return timer_->Cancel();
+  }
+  state_ = State::kWriting;
+  out_head_.clear();
+  out_body_ = std::move(outgoing_piece_->bytes);
+  streamed_bytes_left_ -= out_body_.size();
+  outgoing_piece_->taken.set_value(true);
+  outgoing_piece_.reset();
+  BeginWrite();
+}
+
+void HttpConnection::EndPieces(uint64_t request) {
+  if (request == request_number_ && streamed_bytes_left_ > 0) Close();
+}
+
+void HttpConnection::BeginWrite() {
   out_written_bytes_ = 0;
   write_deadline_ =
       context_->clock->Now() + context_->options.write_timeout *
@@ -427,6 +530,7 @@ void HttpConnection::OnWritten(const Status& status, size_t bytes) {
   if (state_ == State::kContinue) return ParseBody();
   std::string().swap(out_body_);
   ReleaseResponseBytes();
+  if (streamed_bytes_left_ > 0) return WriteNextPiece();
   if (!keep_alive_) return Finish();
   AwaitRequest();
 }
@@ -469,6 +573,9 @@ void HttpConnection::Close() {
   if (const auto exchange = exchange_.lock()) exchange->MarkClientGone();
   ReleaseBodyBytes();
   ReleaseResponseBytes();
+  incoming_piece_.reset();
+  outgoing_piece_.reset();
+  streamed_bytes_left_ = 0;
   timer_.reset();
   stream_.reset();
   loop_->Remove(shared_from_this());

@@ -1,10 +1,12 @@
 #pragma once
 
+#include <algorithm>
 #include <atomic>
 #include <boost/beast/core/flat_buffer.hpp>
 #include <boost/beast/http/parser.hpp>
 #include <boost/beast/http/string_body.hpp>
 #include <cstdint>
+#include <future>
 #include <memory>
 #include <optional>
 #include <string>
@@ -44,6 +46,11 @@ class HttpConnection final : public net::Connection {
   void Start(const Status& admission);
   // Sends the response to request number `request`. Ignored unless that request is being handled.
   void SendResponse(uint64_t request, HttpResponse response);
+  // Implement HttpExchange::ReadBody and WriteBody. On failure, they break the promise.
+  void ReadPiece(uint64_t request, std::promise<std::string> piece);
+  void WritePiece(uint64_t request, std::string piece, std::promise<bool> taken);
+  // Closes the connection if the response to `request` still lacks some of its streamed bytes.
+  void EndPieces(uint64_t request);
   // Finishes the current request, if one has been received, and then closes.
   void Drain() override;
   void Close() override;
@@ -61,7 +68,23 @@ class HttpConnection final : public net::Connection {
     kClosed
   };
 
-  using Parser = boost::beast::http::request_parser<boost::beast::http::string_body>;
+  // A string body that does not reserve memory for the whole length of a streamed request.
+  struct Body : boost::beast::http::string_body {
+    struct reader : boost::beast::http::string_body::reader {
+      using boost::beast::http::string_body::reader::reader;
+      void init(const boost::optional<uint64_t>& length, boost::system::error_code& error) {
+        constexpr uint64_t kReservedBytesMax = 64 << 20;
+        boost::beast::http::string_body::reader::init(
+            std::min(length.value_or(0), kReservedBytesMax), error);
+      }
+    };
+  };
+  struct OutgoingPiece {
+    std::string bytes;
+    std::promise<bool> taken;
+  };
+
+  using Parser = boost::beast::http::request_parser<Body>;
   using ErrorCode = boost::system::error_code;
 
   // Reads up to `bytes` into the buffer, unless a read is already pending.
@@ -79,12 +102,20 @@ class HttpConnection final : public net::Connection {
   bool AcceptHeader();
   // Returns false if the request was rejected.
   bool Authenticate();
+  // Applies the size limit unless the body is streamed. Returns false if it is exceeded.
+  bool LimitBody();
+  // Starts or resumes reading the body, after sending 100 Continue if the client waits for it.
+  void BeginBody();
   void ParseBody();
+  void DeliverPiece();
   void HandleRequest();
   void OnParseError(ErrorCode error);
   // Sends an error response without invoking the handler, and then closes the connection.
   void RejectRequest(const Status& cause);
   void Write(HttpResponse response);
+  // Writes outgoing_piece_, or waits for the handler to provide it.
+  void WriteNextPiece();
+  void BeginWrite();
   // Writes the rest of out_head_ and out_body_.
   void WriteMore();
   void OnWritten(const Status& status, size_t bytes);
@@ -121,6 +152,8 @@ class HttpConnection final : public net::Connection {
   bool request_complete_ = false;
   bool skipped_empty_line_ = false;
   bool is_head_ = false;
+  bool streams_body_ = false;
+  std::optional<std::promise<std::string>> incoming_piece_;  // What the handler is waiting for.
   std::string origin_;  // Origin header of the current request.
   std::string peer_address_;
   std::shared_ptr<auth::Session> session_;  // Of the request whose body is being read.
@@ -130,6 +163,8 @@ class HttpConnection final : public net::Connection {
   std::string out_body_;
   size_t out_written_bytes_ = 0;        // Head and body combined.
   size_t response_reserved_bytes_ = 0;  // This connection's share of context_->responses_bytes.
+  uint64_t streamed_bytes_left_ = 0;    // What the handler has yet to provide.
+  std::optional<OutgoingPiece> outgoing_piece_;
   TimePoint write_deadline_;
   size_t lingered_bytes_ = 0;
   TimePoint linger_deadline_;

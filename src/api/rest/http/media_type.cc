@@ -52,4 +52,16 @@ bool IsJsonContentType(std::string_view content_type) {
   return true;
 }
 
+std::string FormDataBoundary(std::string_view content_type) {
+  const auto lower = [](std::string_view text) { return absl::AsciiStrToLower(std::string(text)); };
+  if (lower(ConsumeToken(';', &content_type)) != "multipart/form-data") return "";
+  while (!content_type.empty()) {
+    std::string_view value = ConsumeToken(';', &content_type);
+    if (lower(ConsumeToken('=', &value)) != "boundary") continue;
+    const bool is_quoted = value.size() >= 2 && value.starts_with('"') && value.ends_with('"');
+    return std::string(is_quoted ? value.substr(1, value.size() - 2) : value);
+  }
+  return "";
+}
+
 }  // namespace vectron::api::rest

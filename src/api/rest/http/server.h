@@ -55,6 +55,11 @@ struct HttpServerOptions {
 
   CorsPolicy cors;
 
+  // Selects the requests that reach the handler before their body, which it then reads with
+  // HttpExchange::ReadBody. body_bytes_max does not apply to them. Must not block.
+  std::function<bool(std::string_view method, std::string_view target)> streams_body =
+      [](std::string_view, std::string_view) { return false; };
+
   // Called on a server thread before the body is read. Must not block. An error becomes the
   // response, after which the connection is closed. Otherwise, the request carries the result.
   std::function<StatusOr<std::shared_ptr<auth::Session>>(const HttpHead&)> authenticate = nullptr;

@@ -81,6 +81,61 @@ class HttpServerTest : public ::testing::Test {
   std::vector<HttpExchangePtr> kept_;
 };
 
+HttpServerOptions StreamingOptions() {
+  HttpServerOptions options;
+  options.body_bytes_max = 1000;
+  options.streams_body = [](std::string_view, std::string_view target) {
+    return target == "/keep";
+  };
+  return options;
+}
+
+TEST_F(HttpServerTest, StreamsBodiesInPieces) {
+  Start(StreamingOptions());
+  auto client = Connect();
+  std::string body;
+  for (int i = 0; body.size() < (5 << 20); ++i) body += std::to_string(i);
+  Thread handler("echo", ThreadPriority::kNormal, [&] {
+    const HttpExchangePtr exchange = TakeKept();
+    std::vector<std::string> pieces;
+    do {
+      pieces.push_back(exchange->ReadBody().value_or(""));
+      EXPECT_LT(pieces.back().size(), 2u << 20);
+    } while (!pieces.back().empty());
+    exchange->Respond({.streamed_bytes = body.size()});
+    for (const std::string& piece : pieces) EXPECT_TRUE(exchange->WriteBody(piece).ok());
+  });
+  EXPECT_TRUE(client->Do("POST", "/keep", body).body == body);
+  handler.Join();
+  EXPECT_EQ(client->Do("POST", "/next", "a").body, "POST /next a");
+  EXPECT_EQ(client->Do("POST", "/other", std::string(1001, 'x')).status, 413);
+}
+
+TEST_F(HttpServerTest, InterruptedStreamsFailOnBothSides) {
+  Start(StreamingOptions());
+  const std::string head = "POST /keep HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999999\r\n\r\n";
+  auto client = Connect();
+  client->Send(head + "part");
+  client->ShutdownWrite();
+  EXPECT_EQ(ReasonOf(TakeKept()->ReadBody().status()), Reason::kCancelled);
+  EXPECT_EQ(client->Read().status, 400);
+
+  // The unread body must not be taken for the next request.
+  client = Connect();
+  client->Send(head + MakeRequest("GET", "/smuggled", ""));
+  TakeKept()->Respond({.status = 404});
+  EXPECT_EQ(client->Read().status, 404);
+  EXPECT_TRUE(client->IsClosed());
+
+  client = Connect();
+  client->Send(MakeRequest("GET", "/keep", ""));
+  HttpExchangePtr exchange = TakeKept();
+  exchange->Respond({.streamed_bytes = 10});
+  EXPECT_TRUE(exchange->WriteBody("half.").ok());
+  exchange.reset();
+  EXPECT_EQ(client->Read().status, 0);
+}
+
 TEST_F(HttpServerTest, KeepsConnectionsAlive) {
   Start();
   auto client = Connect();

@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "base/clock.h"
+#include "base/error.h"
 
 namespace vectron::auth {
 class Session;
@@ -45,6 +46,8 @@ struct HttpResponse {
   std::string body;
   // In addition to those that the server sets.
   std::vector<std::pair<std::string, std::string>> headers;
+  // This many more bytes follow `body`, through HttpExchange::WriteBody.
+  uint64_t streamed_bytes = 0;
 };
 
 // A request that is waiting for its response. It is owned by the code that will respond, and
@@ -66,6 +69,16 @@ class HttpExchange {
 
   // Sends the response. Does nothing if it was already called or the client has disconnected.
   virtual void Respond(HttpResponse response) = 0;
+
+  // These two stream a body. They block, so never call them on a server thread. They return
+  // CANCELLED once the connection has failed or timed out.
+  //
+  // Returns the next piece, of about 1 MiB, of a body that the server has left unread (see
+  // HttpServerOptions::streams_body). The piece is empty only at the end.
+  virtual StatusOr<std::string> ReadBody() = 0;
+  // Sends the next of the response's `streamed_bytes`. If some are missing when the exchange is
+  // destroyed, the connection is closed, so the client notices. Fails for a HEAD request.
+  virtual Status WriteBody(std::string piece) = 0;
 
  protected:
   explicit HttpExchange(HttpRequest request) : request_(std::move(request)) {}

@@ -1,0 +1,79 @@
+#include "api/rest/backup_call.h"
+
+#include <fmt/format.h>
+
+#include <set>
+#include <utility>
+
+#include "api/rest/dialect/backup_json.h"
+
+namespace vectron::api::rest {
+namespace {
+
+StatusOr<BackupParams> ParseBackupParams(const Call& call, std::set<std::string> allowed) {
+  BackupParams params;
+  for (const auto& [name, value] : call.query()) {
+    if (allowed.erase(name) == 0) {
+      return InvalidArgument(fmt::format("unknown or repeated parameter '{}'", name.substr(0, 64)));
+    }
+    if (name == "target") params.target = value;
+    if (name == "checksum") params.checksum = value;
+    if (name == "priority") VECTRON_RETURN_IF_ERROR(CheckSnapshotPriority(value));
+    if (name != "wait") continue;
+    if (value != "true" && value != "false") {
+      return InvalidArgument("parameter 'wait' must be true or false");
+    }
+    params.wait = value == "true";
+  }
+  return params;
+}
+
+}  // namespace
+
+void AddBackupRoute(const RestContext& context, Router* router, std::string_view method,
+                    std::string_view pattern, RouteBody body,
+                    std::initializer_list<std::string> allowed, BackupHandler handler) {
+  router->Add(method, pattern, body,
+              [&context, allowed = std::set<std::string>(allowed), handler](const CallPtr& call) {
+                const Status access = call->session()->RequireGlobal(Access::kManage);
+                if (!access.ok()) return call->SendError(access);
+                if (context.backups == nullptr) {
+                  return call->SendError(MakeError(Reason::kUnsupported, "backups are disabled"));
+                }
+                VECTRON_ASSIGN_OR_SEND(call, const BackupParams params,
+                                       ParseBackupParams(*call, allowed));
+                handler(context, call, params);
+              });
+}
+
+void RunBlocking(ThreadPool* pool, const CallPtr& call, std::function<Status()> task) {
+  const bool is_queued = pool->TrySubmit([call, task = std::move(task)] {
+    // Also empties the queue quickly when the server stops.
+    if (call->exchange().client_gone()->load()) return;
+    RunCatchingExceptions(call, [&] {
+      if (const Status status = task(); !status.ok()) call->SendError(status);
+    });
+  });
+  if (is_queued) return;
+  call->SendError(MakeError(Reason::kOverloaded, "too many backup requests are waiting"));
+}
+
+void RunBackupJob(const CallPtr& call, bool wait, const JobStarter& start,
+                  std::function<void(const backup::JobInfo&)> respond) {
+  Callback<backup::JobInfo> done;
+  if (wait) {
+    done = Then<backup::JobInfo>(call, [call, respond](const backup::JobInfo& job) {
+      job.error.ok() ? respond(job) : call->SendError(job.error, WriteBackupJob(job));
+    });
+  }
+  const StatusOr<backup::JobInfo> job = start(std::move(done));
+  call->session()->RecordChange(job.ok()
+                                    ? fmt::format("queue job {} for backup {} in target {}",
+                                                  job->id, job->backup.name, job->backup.target)
+                                    : "queue a backup job",
+                                job.status());
+  if (!job.ok()) return call->SendError(job.status());
+  if (!wait) respond(*job);
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <functional>
+#include <initializer_list>
+#include <string>
+#include <string_view>
+
+#include "api/rest/call.h"
+#include "api/rest/rest_api.h"
+#include "backup/backup_service.h"
+#include "base/thread_pool.h"
+
+// What the backup routes and the snapshot routes share.
+
+namespace vectron::api::rest {
+
+// The query parameters of these routes.
+struct BackupParams {
+  std::string target;
+  bool wait = true;
+  std::string checksum;
+};
+
+using BackupHandler = void (*)(const RestContext&, const CallPtr&, const BackupParams&);
+
+// Adds a route that takes the query parameters in `allowed`. It requires manage access to the
+// cluster, because a target holds the data of any collection. `context` must outlive the router.
+void AddBackupRoute(const RestContext& context, Router* router, std::string_view method,
+                    std::string_view pattern, RouteBody body,
+                    std::initializer_list<std::string> allowed, BackupHandler handler);
+
+// Runs `task` on `pool` and sends its error, if any. Otherwise the task must respond.
+void RunBlocking(ThreadPool* pool, const CallPtr& call, std::function<Status()> task);
+
+using JobStarter = std::function<StatusOr<backup::JobInfo>(Callback<backup::JobInfo> done)>;
+
+// Starts a job and audits it. Calls `respond` with the finished job if `wait` is set, and with the
+// queued job otherwise. Sends an error instead if the job is rejected or fails.
+void RunBackupJob(const CallPtr& call, bool wait, const JobStarter& start,
+                  std::function<void(const backup::JobInfo&)> respond);
+
+}  // namespace vectron::api::rest

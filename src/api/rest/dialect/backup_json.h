@@ -1,0 +1,31 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+
+#include "backup/backup_service.h"
+#include "base/error.h"
+
+// The JSON of the backup routes and of Qdrant's snapshot routes.
+
+namespace vectron::api::rest {
+
+// An empty body selects the defaults.
+StatusOr<backup::CreateOptions> ParseCreateBackup(std::string_view body);
+StatusOr<backup::RestoreOptions> ParseRestoreBackup(std::string_view body);
+
+struct RecoverSnapshot {
+  std::string location;
+  std::string checksum;
+};
+StatusOr<RecoverSnapshot> ParseRecoverSnapshot(std::string_view body);
+// Only "snapshot" is supported: a recovery always replaces all replicas.
+Status CheckSnapshotPriority(std::string_view priority);
+
+std::string WriteBackupJob(const backup::JobInfo& job);
+std::string WriteBackupInfo(const backup::BackupInfo& info);
+std::string WriteSnapshotDescription(std::string_view name, int64_t created_at_ms,
+                                     uint64_t size_bytes);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,43 @@
+#pragma once
+
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+
+namespace vectron::api::rest {
+
+// Extracts one field from a multipart/form-data body (RFC 7578) as the body arrives, in bounded
+// memory. Not thread-safe.
+class MultipartFieldReader {
+ public:
+  // Returns the next piece of a stream, which is empty only at the end.
+  using PieceSource = std::function<StatusOr<std::string>()>;
+
+  MultipartFieldReader(std::string_view boundary, std::string field, PieceSource body);
+
+  // Returns the next piece of the field's value. At its end, consumes the rest of the body and
+  // returns an empty piece. Errors: those of the body, and INVALID_ARGUMENT if it is malformed,
+  // lacks the field or has much other data.
+  StatusOr<std::string> Read();
+
+ private:
+  enum class State { kBeforeField, kInField, kDone };
+
+  Status SkipToField();
+  // Consumes the text up to and including `delimiter`, and returns what precedes the delimiter.
+  StatusOr<std::string> SkipPast(std::string_view delimiter);
+  Status SkipRest();
+  Status CountSkipped(size_t bytes);
+  Status Fill();
+
+  const std::string delimiter_;
+  const std::string field_;
+  const PieceSource body_;
+  State state_ = State::kBeforeField;
+  std::string buffer_ = "\r\n";  // The first delimiter has no line break before it.
+  size_t skipped_bytes_ = 0;
+};
+
+}  // namespace vectron::api::rest

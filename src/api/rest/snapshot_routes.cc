@@ -1,0 +1,288 @@
+#include <absl/strings/match.h>
+#include <absl/time/time.h>
+#include <fmt/format.h>
+
+#include <memory>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "api/rest/backup_call.h"
+#include "api/rest/call_options.h"
+#include "api/rest/dialect/backup_json.h"
+#include "api/rest/http/media_type.h"
+#include "api/rest/http/multipart.h"
+#include "backup/archive.h"
+#include "base/logging.h"
+#include "base/random.h"
+#include "base/sha256.h"
+#include "model/payload/json_writer.h"
+
+// Qdrant's routes for collection snapshots. A snapshot is a backup of one collection in the default
+// target, with the label "snapshot".
+
+namespace vectron::api::rest {
+namespace {
+
+constexpr char kSnapshotLabel[] = "snapshot";
+constexpr char kUploadLabel[] = "upload";
+
+backup::BackupRef SnapshotRef(std::string name) {
+  return {backup::kDefaultTarget, std::move(name)};
+}
+
+backup::BackupRef NewSnapshotRef(const Clock& clock, std::string_view suffix) {
+  const std::string time = absl::FormatTime(
+      "%Y-%m-%d-%H-%M-%S", absl::FromUnixMillis(clock.WallTimeMs()), absl::UTCTimeZone());
+  return SnapshotRef(fmt::format("{}-{:016x}.{}", time, RandomSeed(), suffix));
+}
+
+// Runs `task` on `pool` with the collection in the path. An alias is resolved. An unknown name is
+// passed on as it is, because snapshots outlive their collection.
+void RunForCollection(const RestContext& context, const CallPtr& call, ThreadPool* pool,
+                      std::function<Status(const std::string& collection)> task) {
+  const auto next = [call, pool, task = std::move(task)](StatusOr<cluster::CollectionInfo> info) {
+    if (!info.ok() && ReasonOf(info.status()) != Reason::kCollectionNotFound) {
+      return call->SendError(info.status());
+    }
+    const std::string name = info.ok() ? info->config.name : call->param(0);
+    RunBlocking(pool, call, [task, name] { return task(name); });
+  };
+  call->session()->FindCollection(call->param(0),
+                                  {.deadline = DeadlineOf(*call, context.default_timeout)},
+                                  ThenAlways<cluster::CollectionInfo>(call, next));
+}
+
+bool IsSnapshotOf(const backup::BackupInfo& info, const std::string& collection) {
+  return info.label == kSnapshotLabel && info.collections.size() == 1 &&
+         info.collections[0].name == collection;
+}
+
+Status CheckSnapshotOf(const RestContext& context, const std::string& name,
+                       const std::string& collection) {
+  VECTRON_ASSIGN_OR_RETURN(const auto info, context.backups->Describe(SnapshotRef(name)));
+  VECTRON_RETURN_IF_ERROR(info.error);
+  if (IsSnapshotOf(info, collection)) return OkStatus();
+  return MakeError(Reason::kBackupNotFound,
+                   fmt::format("collection '{}' has no snapshot '{}'", collection, name));
+}
+
+StatusOr<std::string> DescribeSnapshot(const RestContext& context, const backup::BackupRef& ref) {
+  VECTRON_ASSIGN_OR_RETURN(const backup::Manifest manifest, context.backups->ReadManifest(ref));
+  return WriteSnapshotDescription(ref.name, manifest.created_at_ms, backup::ArchiveBytes(manifest));
+}
+
+Status ExportSnapshot(const RestContext& context, const backup::Manifest& manifest,
+                      const backup::ArchiveSink& sink) {
+  const auto open = [&](const backup::BackupFile& file) {
+    return context.backups->OpenFile(backup::kDefaultTarget, file);
+  };
+  return backup::WriteArchive(manifest, open, sink);
+}
+
+Status CheckSnapshotChecksum(const std::string& expected, const std::string& actual) {
+  if (expected.empty() || absl::EqualsIgnoreCase(expected, actual)) return OkStatus();
+  return InvalidArgument(
+      fmt::format("the checksum does not match: the snapshot's SHA-256 is {}", actual));
+}
+
+// The archive in a request: the field "snapshot" of a form, or else the whole body.
+class UploadedArchive final : public backup::ByteSource {
+ public:
+  explicit UploadedArchive(HttpExchange* exchange) : exchange_(exchange) {
+    const std::string boundary = FormDataBoundary(exchange->request().content_type);
+    if (boundary.empty()) return;
+    form_.emplace(boundary, "snapshot", [exchange] { return exchange->ReadBody(); });
+  }
+
+  StatusOr<size_t> Read(std::span<char> buffer) override {
+    if (unread_.empty()) {
+      VECTRON_ASSIGN_OR_RETURN(piece_, form_.has_value() ? form_->Read() : exchange_->ReadBody());
+      hash_.Update(piece_);
+      unread_ = piece_;
+    }
+    const size_t bytes = unread_.copy(buffer.data(), buffer.size());
+    unread_.remove_prefix(bytes);
+    return bytes;
+  }
+
+  std::string FinishChecksum() { return hash_.FinishHex(); }
+
+ private:
+  HttpExchange* const exchange_;
+  std::optional<MultipartFieldReader> form_;
+  std::string piece_;
+  std::string_view unread_;  // The end of piece_.
+  Sha256 hash_;
+};
+
+Status ImportSnapshot(const RestContext& context, const CallPtr& call, const backup::BackupRef& ref,
+                      const std::string& checksum) {
+  UploadedArchive source(&call->exchange());
+  const auto begin =
+      [&](backup::Manifest manifest) -> StatusOr<std::unique_ptr<backup::BackupImport>> {
+    if (manifest.collections.size() != 1) {
+      return InvalidArgument("a snapshot must contain exactly one collection");
+    }
+    manifest.label = kUploadLabel;
+    return context.backups->BeginImport(ref, std::move(manifest));
+  };
+  const auto import = backup::ReadArchive(&source, begin);
+  const Reason reason = ReasonOf(import.status());
+  if (reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat) {
+    return InvalidArgument("invalid snapshot: " + std::string(import.status().message()));
+  }
+  VECTRON_RETURN_IF_ERROR(import.status());
+  VECTRON_RETURN_IF_ERROR(CheckSnapshotChecksum(checksum, source.FinishChecksum()));
+  return (*import)->Commit();
+}
+
+void RestoreSnapshot(const RestContext& context, const CallPtr& call, const backup::BackupRef& ref,
+                     bool wait) {
+  const auto start = [&](Callback<backup::JobInfo> done) {
+    return context.backups->Restore({.backup = ref, .new_name = call->param(0), .replace = true},
+                                    std::move(done));
+  };
+  RunBackupJob(call, wait, start, [call](const backup::JobInfo&) { call->SendOk("true"); });
+}
+
+void CreateSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
+  const auto start = [&](Callback<backup::JobInfo> done) {
+    return context.backups->Create({.backup = NewSnapshotRef(*context.clock, kSnapshotLabel),
+                                    .collections = {call->param(0)},
+                                    .label = kSnapshotLabel},
+                                   std::move(done));
+  };
+  RunBackupJob(call, params.wait, start, [&context, call, params](const backup::JobInfo& job) {
+    if (!params.wait) return call->SendOk("null");
+    RunBlocking(context.backup_pool, call, [&context, call, ref = job.backup]() -> Status {
+      VECTRON_ASSIGN_OR_RETURN(std::string description, DescribeSnapshot(context, ref));
+      call->SendOk(std::move(description));
+      return OkStatus();
+    });
+  });
+}
+
+void ListSnapshots(const RestContext& context, const CallPtr& call, const BackupParams&) {
+  const auto list = [&context, call](const std::string& collection) -> Status {
+    VECTRON_ASSIGN_OR_RETURN(const auto backups, context.backups->List(backup::kDefaultTarget));
+    std::string out;
+    JsonWriter json(&out);
+    json.Begin('[');
+    for (const backup::BackupInfo& info : backups) {
+      if (!IsSnapshotOf(info, collection)) continue;
+      const StatusOr<std::string> description = DescribeSnapshot(context, info.backup);
+      if (ReasonOf(description.status()) == Reason::kBackupNotFound) continue;  // Just deleted.
+      VECTRON_RETURN_IF_ERROR(description.status());
+      json.Raw(*description);
+    }
+    json.End(']');
+    call->SendOk(std::move(out));
+    return OkStatus();
+  };
+  RunForCollection(context, call, context.backup_pool, list);
+}
+
+void DeleteSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
+  const auto remove = [&context, call, params](const std::string& collection) -> Status {
+    VECTRON_RETURN_IF_ERROR(CheckSnapshotOf(context, call->param(1), collection));
+    const auto start = [&](Callback<backup::JobInfo> done) {
+      return context.backups->Delete(SnapshotRef(call->param(1)), std::move(done));
+    };
+    RunBackupJob(call, params.wait, start,
+                 [call](const backup::JobInfo&) { call->SendOk("true"); });
+    return OkStatus();
+  };
+  RunForCollection(context, call, context.backup_pool, remove);
+}
+
+void DownloadSnapshot(const RestContext& context, const CallPtr& call, const BackupParams&) {
+  const auto download = [&context, call](const std::string& collection) -> Status {
+    const std::string& name = call->param(1);
+    VECTRON_RETURN_IF_ERROR(CheckSnapshotOf(context, name, collection));
+    VECTRON_ASSIGN_OR_RETURN(const auto manifest, context.backups->ReadManifest(SnapshotRef(name)));
+    call->session()->RecordChange("download snapshot " + name, OkStatus());
+    call->AddHeader("Content-Disposition", fmt::format("attachment; filename=\"{}\"", name));
+    call->Send({.content_type = "application/octet-stream",
+                .streamed_bytes = backup::ArchiveBytes(manifest)});
+    const Status status = ExportSnapshot(context, manifest, [&](std::string_view bytes) {
+      return call->exchange().WriteBody(std::string(bytes));
+    });
+    // It is too late for an error response. The client sees a body that ends early.
+    if (!status.ok() && ReasonOf(status) != Reason::kCancelled) {
+      VECTRON_LOG_WARN("the download of snapshot {} failed: {}", name, status.ToString());
+    }
+    return OkStatus();
+  };
+  RunForCollection(context, call, context.transfer_pool, download);
+}
+
+void UploadSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
+  // Any web site can make a browser post a form, but this content type needs a CORS preflight.
+  const HttpRequest& request = call->request();
+  if (!request.origin.empty() && request.content_type != "application/octet-stream") {
+    return call->SendError(
+        MakeError(Reason::kUnsupportedMediaType,
+                  "an upload from a browser must have the content type application/octet-stream"));
+  }
+  RunBlocking(context.transfer_pool, call, [&context, call, params]() -> Status {
+    const backup::BackupRef ref = NewSnapshotRef(*context.clock, kUploadLabel);
+    VECTRON_RETURN_IF_ERROR(ImportSnapshot(context, call, ref, params.checksum));
+    RestoreSnapshot(context, call, ref, params.wait);
+    // Jobs run in order, so this one follows the restore.
+    if (const auto job = context.backups->Delete(ref, nullptr); !job.ok()) {
+      VECTRON_LOG_WARN("cannot delete the temporary backup {}: {}", ref.name,
+                       job.status().ToString());
+    }
+    return OkStatus();
+  });
+}
+
+// The location is never opened, so it cannot reach another host or file. Its last segment names a
+// snapshot in the default target, which covers the URL of the download route.
+void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
+                         const BackupParams& params) {
+  VECTRON_ASSIGN_OR_SEND(call, const RecoverSnapshot recover,
+                         ParseRecoverSnapshot(call->request().body));
+  ThreadPool* const pool = recover.checksum.empty() ? context.backup_pool : context.transfer_pool;
+  RunBlocking(pool, call, [&context, call, params, recover]() -> Status {
+    const auto ref = SnapshotRef(recover.location.substr(recover.location.rfind('/') + 1));
+    const StatusOr<backup::Manifest> manifest = context.backups->ReadManifest(ref);
+    if (ReasonOf(manifest.status()) == Reason::kBackupNotFound ||
+        !backup::ValidateBackupName(ref.name).ok()) {
+      return MakeError(Reason::kBackupNotFound,
+                       "'location' names no snapshot in this node's default target; Vectron does "
+                       "not open URLs or files, so upload the snapshot instead");
+    }
+    VECTRON_RETURN_IF_ERROR(manifest.status());
+    if (!recover.checksum.empty()) {
+      Sha256 hash;
+      VECTRON_RETURN_IF_ERROR(ExportSnapshot(context, *manifest, [&](std::string_view bytes) {
+        hash.Update(bytes);
+        const bool is_gone = call->exchange().client_gone()->load();
+        return is_gone ? MakeError(Reason::kCancelled, "the client disconnected") : OkStatus();
+      }));
+      VECTRON_RETURN_IF_ERROR(CheckSnapshotChecksum(recover.checksum, hash.FinishHex()));
+    }
+    RestoreSnapshot(context, call, ref, params.wait);
+    return OkStatus();
+  });
+}
+
+}  // namespace
+
+void AddSnapshotRoutes(const RestContext& context, Router* router) {
+  const auto add = [&](const char* method, const std::string& suffix, RouteBody body,
+                       std::initializer_list<std::string> allowed, BackupHandler handler) {
+    AddBackupRoute(context, router, method, "/collections/{collection_name}/snapshots" + suffix,
+                   body, allowed, handler);
+  };
+  add("GET", "", RouteBody::kNone, {}, ListSnapshots);
+  add("POST", "", RouteBody::kJson, {"wait"}, CreateSnapshot);
+  add("GET", "/{snapshot_name}", RouteBody::kNone, {}, DownloadSnapshot);
+  add("DELETE", "/{snapshot_name}", RouteBody::kNone, {"wait"}, DeleteSnapshot);
+  add("POST", "/upload", RouteBody::kStreamed, {"wait", "priority", "checksum"}, UploadSnapshot);
+  add("PUT", "/recover", RouteBody::kJson, {"wait"}, RecoverFromSnapshot);
+}
+
+}  // namespace vectron::api::rest
