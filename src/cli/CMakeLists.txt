@@ -1,5 +1,5 @@
 vectron_library(vectron_cli
-  COLD . admin
+  COLD . admin backup
   SOURCES
     admin/admin_command.cc
     admin/api_keys.cc
@@ -13,6 +13,8 @@ vectron_library(vectron_cli
     admin/group_health.cc
     admin/operation_progress.cc
     admin/status_line.cc
+    backup/backup_client.cc
+    backup/backup_command.cc
     bench/ack_log.cc
     bench/bench_command.cc
     bench/dot_block.cc
@@ -32,7 +34,7 @@ vectron_library(vectron_cli
     serve.cc
     table.cc
   DEPS vectron_net vectron_proto_v1 vectron_server
-  PRIVATE_DEPS CLI11::CLI11 vectron_proto_grpc)
+  PRIVATE_DEPS CLI11::CLI11 vectron_net_http vectron_proto_grpc)
 
 add_executable(vectron main.cc)
 vectron_precompile(vectron COLD SOURCES main.cc)

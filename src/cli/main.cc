@@ -6,6 +6,7 @@
 #include <string>
 
 #include "cli/admin/admin_command.h"
+#include "cli/backup/backup_command.h"
 #include "cli/bench/bench_command.h"
 #include "cli/cert.h"
 #include "cli/exit_codes.h"
@@ -71,6 +72,7 @@ int Main(int argc, char** argv) {
   int exit_code = kExitOk;
   AddServeCommand(&app, &exit_code);
   AddAdminCommand(&app, &exit_code);
+  AddBackupCommand(&app, &exit_code);
   AddBenchCommand(&app, &exit_code);
   AddCertCommand(&app, &exit_code);
   AddVersionCommand(&app);

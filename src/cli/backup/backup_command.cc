@@ -1,0 +1,271 @@
+#include "cli/backup/backup_command.h"
+
+#include <fmt/format.h>
+#include <fmt/ranges.h>
+
+#include <CLI/CLI.hpp>
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "base/clock.h"
+#include "cli/admin/status_line.h"
+#include "cli/backup/backup_client.h"
+#include "cli/exit_codes.h"
+#include "cli/table.h"
+#include "model/payload/json_writer.h"
+
+namespace vectron::cli {
+namespace {
+
+using Json = simdjson::dom::element;
+
+// The union of all subcommands' arguments; each subcommand uses a subset.
+struct BackupArguments {
+  BackupClient::Options client;
+  std::string target = "default";
+  bool json = false;
+  bool no_wait = false;
+  std::string name;
+  std::vector<std::string> collections;
+  std::string label;
+  uint32_t keep_count = 0;
+  std::string collection;
+  std::string new_name;
+  uint32_t shard_count = 0;
+  uint32_t replication_factor = 0;
+  bool replace = false;
+  std::string job_id;
+};
+
+// These accessors throw simdjson_error if a response lacks the member.
+uint64_t Number(Json object, const char* key) { return object[key].get_uint64(); }
+std::string Size(Json object, const char* key) { return HumanBytes(object[key].get_double()); }
+
+std::string Progress(Json job) {
+  return fmt::format("{} of {}, {} of {} shards", Size(job, "done_bytes"), Size(job, "total_bytes"),
+                     Number(job, "done_shards"), Number(job, "total_shards"));
+}
+
+std::string Summary(Json job) {
+  const std::string kind = TextMember(job, "kind");
+  const std::string backup =
+      fmt::format("backup {} in target {}", TextMember(job, "backup"), TextMember(job, "target"));
+  if (kind == "create") {
+    return fmt::format("Created {}: {}, of which the target already had {}.", backup,
+                       Size(job, "total_bytes"), Size(job, "reused_bytes"));
+  }
+  if (kind == "verify") return fmt::format("Verified {}: {}.", backup, Size(job, "total_bytes"));
+  if (kind == "delete") return fmt::format("Deleted {}.", backup);
+  std::vector<std::string_view> names;
+  for (const Json name : job["collections"]) names.push_back(name.get_string());
+  return fmt::format("Restored {} from {}.", fmt::join(names, ", "), backup);
+}
+
+StatusOr<Json> AwaitJob(BackupClient* client, const std::string& id) {
+  using std::chrono::milliseconds;
+  StatusLine line;
+  for (milliseconds pause{10};; pause = std::min(2 * pause, milliseconds(500))) {
+    const StatusOr<Json> job = client->Call("GET", "/backup-jobs/" + net::PercentEncode(id));
+    if (ReasonOf(job.status()) != Reason::kRateLimited) {
+      if (!job.ok()) return Annotate(job.status(), fmt::format("lost track of job {}", id));
+      const std::string state = TextMember(*job, "state");
+      if (state == "succeeded" || state == "failed") return job;
+      line.Show(Progress(*job), TextMember(*job, "phase"));
+    }
+    SleepUntil(SystemClock().Now() + pause);
+  }
+}
+
+Status RunJob(const BackupArguments& arguments, const std::string& method, const std::string& path,
+              std::string_view body = {}) {
+  BackupClient client(arguments.client);
+  const std::string query = "?wait=false&target=" + net::PercentEncode(arguments.target);
+  VECTRON_ASSIGN_OR_RETURN(Json job, client.Call(method, path + query, body));
+  const std::string id = TextMember(job, "id");
+  if (arguments.no_wait) {
+    fmt::print("{}\n", arguments.json ? simdjson::minify(job) : "Queued job " + id + ".");
+    return OkStatus();
+  }
+  VECTRON_ASSIGN_OR_RETURN(job, AwaitJob(&client, id));
+  if (arguments.json) fmt::print("{}\n", simdjson::minify(job));
+  for (const Json warning : job["warnings"]) {
+    fmt::print(stderr, "vectron: warning: {}\n", warning.get_string().value());
+  }
+  if (TextMember(job, "state") == "failed") {
+    return MakeError(ReasonFromName(TextMember(job, "reason")), TextMember(job, "error"));
+  }
+  if (!arguments.json) fmt::print("{}\n", Summary(job));
+  return OkStatus();
+}
+
+std::string BackupPath(const BackupArguments& arguments) {
+  return "/backups/" + net::PercentEncode(arguments.name);
+}
+
+Status CreateBackup(const BackupArguments& arguments) {
+  std::string body;
+  vectron::JsonWriter json(&body);
+  json.Begin('{').Key("name").Value(arguments.name).Key("label").Value(arguments.label);
+  json.Key("keep").Value(arguments.keep_count).Key("collections").Begin('[');
+  for (const std::string& collection : arguments.collections) json.Value(collection);
+  json.End(']').End('}');
+  return RunJob(arguments, "POST", "/backups", body);
+}
+
+Status RestoreBackup(const BackupArguments& arguments) {
+  std::string body;
+  vectron::JsonWriter json(&body);
+  json.Begin('{').Key("collection").Value(arguments.collection);
+  json.Key("new_name").Value(arguments.new_name).Key("replace").Value(arguments.replace);
+  if (arguments.shard_count != 0) json.Key("shard_number").Value(arguments.shard_count);
+  if (arguments.replication_factor != 0) {
+    json.Key("replication_factor").Value(arguments.replication_factor);
+  }
+  json.End('}');
+  return RunJob(arguments, "POST", BackupPath(arguments) + "/restore", body);
+}
+
+Status VerifyBackup(const BackupArguments& arguments) {
+  return RunJob(arguments, "POST", BackupPath(arguments) + "/verify");
+}
+
+Status DeleteBackup(const BackupArguments& arguments) {
+  return RunJob(arguments, "DELETE", BackupPath(arguments));
+}
+
+Status ListBackups(const BackupArguments& arguments) {
+  BackupClient client(arguments.client);
+  const std::string path = "/backups?target=" + net::PercentEncode(arguments.target);
+  VECTRON_ASSIGN_OR_RETURN(const Json backups, client.Call("GET", path));
+  Table table({"NAME", "CREATED", "LABEL", "SIZE", "COLLECTIONS"});
+  for (const Json backup : backups.get_array()) {
+    std::vector<std::string> contents;
+    for (const Json collection : backup["collections"]) {
+      contents.push_back(fmt::format("{} ({} points)", TextMember(collection, "name"),
+                                     Number(collection, "points_count")));
+    }
+    if (const std::string error = TextMember(backup, "error"); !error.empty()) {
+      contents.push_back("unreadable: " + error);
+    }
+    table.Add({TextMember(backup, "name"), TextMember(backup, "created_at"),
+               TextMember(backup, "label"), Size(backup, "size_bytes"),
+               fmt::format("{}", fmt::join(contents, ", "))});
+  }
+  fmt::print("{}", arguments.json ? simdjson::minify(backups) + "\n" : table.Render());
+  return OkStatus();
+}
+
+Status ListBackupJobs(const BackupArguments& arguments) {
+  BackupClient client(arguments.client);
+  VECTRON_ASSIGN_OR_RETURN(const Json jobs, client.Call("GET", "/backup-jobs"));
+  Table table({"JOB", "KIND", "TARGET", "BACKUP", "STATE", "PROGRESS", "ERROR"});
+  for (const Json job : jobs.get_array()) {
+    table.Add({TextMember(job, "id"), TextMember(job, "kind"), TextMember(job, "target"),
+               TextMember(job, "backup"), TextMember(job, "state"), Progress(job),
+               TextMember(job, "error")});
+  }
+  fmt::print("{}", arguments.json ? simdjson::minify(jobs) + "\n" : table.Render());
+  return OkStatus();
+}
+
+Status CancelBackupJob(const BackupArguments& arguments) {
+  BackupClient client(arguments.client);
+  const std::string path = "/backup-jobs/" + net::PercentEncode(arguments.job_id);
+  VECTRON_RETURN_IF_ERROR(client.Call("DELETE", path).status());
+  VECTRON_ASSIGN_OR_RETURN(const Json job, AwaitJob(&client, arguments.job_id));
+  const bool was_cancelled = ReasonFromName(TextMember(job, "reason")) == Reason::kCancelled;
+  const char* const text = was_cancelled ? "Cancelled the job." : "The job had already finished.";
+  fmt::print("{}\n", arguments.json ? simdjson::minify(job) : text);
+  return OkStatus();
+}
+
+// Adds subcommands that share their arguments and their connection flags.
+class BackupCommands {
+ public:
+  using Run = Status (*)(const BackupArguments&);
+
+  BackupCommands(CLI::App* parent, int* exit_code) : parent_(parent), exit_code_(exit_code) {}
+
+  BackupArguments& arguments() const { return *arguments_; }
+
+  CLI::App* Add(const char* name, const char* description, Run run) const {
+    CLI::App* command = parent_->add_subcommand(name, description);
+    BackupClient::Options& client = arguments_->client;
+    command->add_option("--url", client.url, "a node's REST address; the default is localhost:6333")
+        ->envname("VECTRON_URL");
+    command->add_option("--api-key", client.api_key, "a key with manage access to the cluster")
+        ->envname("VECTRON_API_KEY");
+    command->add_option("--ca-cert", client.ca_cert, "the CA that signed the node's certificate")
+        ->envname("VECTRON_CA_CERT");
+    command->add_option("--tls-server-name", client.tls_server_name, "the name in the certificate")
+        ->envname("VECTRON_TLS_SERVER_NAME");
+    command->add_flag("--json", arguments_->json, "print the output as JSON");
+    command->callback([run, arguments = arguments_, exit_code = exit_code_] {
+      Status status;
+      try {
+        status = run(*arguments);
+      } catch (const simdjson::simdjson_error& error) {
+        status = Internal(fmt::format("unexpected response: {}", error.what()));
+      }
+      if (!status.ok()) *exit_code = ReportError(status);
+    });
+    return command;
+  }
+
+  CLI::App* AddForTarget(const char* name, const char* description, Run run) const {
+    CLI::App* command = Add(name, description, run);
+    command->add_option("--target", arguments_->target, "a name from the node's --backup-target")
+        ->capture_default_str();
+    return command;
+  }
+
+  CLI::App* AddJob(const char* name, const char* description, Run run) const {
+    CLI::App* command = AddForTarget(name, description, run);
+    command->add_flag("--no-wait", arguments_->no_wait, "return as soon as the job is queued");
+    CLI::Option* backup = command->add_option("name", arguments_->name, "the backup's name");
+    backup->required(run != CreateBackup);
+    return command;
+  }
+
+ private:
+  CLI::App* const parent_;
+  int* const exit_code_;
+  const std::shared_ptr<BackupArguments> arguments_ = std::make_shared<BackupArguments>();
+};
+
+}  // namespace
+
+void AddBackupCommand(CLI::App* app, int* exit_code) {
+  CLI::App* backup = app->add_subcommand("backup", "Back up and restore collections online");
+  backup->require_subcommand(1);
+  const BackupCommands commands(backup, exit_code);
+  BackupArguments& arguments = commands.arguments();
+
+  CLI::App* create = commands.AddJob("create", "Create a backup", CreateBackup);
+  create->add_option("--collection", arguments.collections, "repeatable; the default is all")
+      ->allow_extra_args(false);
+  create->add_option("--label", arguments.label, "groups the backups that --keep counts");
+  create->add_option("--keep", arguments.keep_count,
+                     "on success, delete all but this many backups with the same label");
+  commands.AddForTarget("list", "List the complete backups in a target", ListBackups);
+  commands.AddJob("verify", "Read a backup and check every checksum", VerifyBackup);
+
+  CLI::App* restore = commands.AddJob("restore", "Restore collections", RestoreBackup);
+  restore->add_option("--collection", arguments.collection, "restore only this collection");
+  restore->add_option("--as", arguments.new_name, "a new name for the collection");
+  restore->add_option("--shards", arguments.shard_count, "a new shard count; this reindexes")
+      ->check(CLI::PositiveNumber);
+  restore->add_option("--replication-factor", arguments.replication_factor, "replicas per shard")
+      ->check(CLI::PositiveNumber);
+  restore->add_flag("--replace", arguments.replace, "replace an existing collection atomically");
+
+  commands.AddJob("delete", "Delete a backup and the files that only it uses", DeleteBackup);
+  commands.Add("jobs", "Show the node's current and recent backup jobs", ListBackupJobs);
+  commands.Add("cancel", "Cancel a job", CancelBackupJob)
+      ->add_option("job", arguments.job_id, "the job's id")
+      ->required();
+}
+
+}  // namespace vectron::cli

@@ -1,0 +1,13 @@
+#pragma once
+
+namespace CLI {
+class App;
+}
+
+namespace vectron::cli {
+
+// Adds `vectron backup` and its subcommands to `app`. The selected one stores its result in
+// `exit_code`.
+void AddBackupCommand(CLI::App* app, int* exit_code);
+
+}  // namespace vectron::cli
