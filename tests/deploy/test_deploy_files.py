@@ -40,6 +40,7 @@ def test_chart_and_compose_name_this_version(run):
     [
         ("compose.yaml", ["serve"]),
         ("helm/vectron/templates/_pod.tpl", ["serve"]),
+        ("helm/vectron/templates/backup.yaml", ["backup", "create"]),
         ("helm/vectron/templates/scale-down-hooks.yaml", ["admin", "decommission"]),
     ],
 )

@@ -61,6 +61,17 @@ def test_security_modes(value, flags, scheme):
     assert pod["containers"][0]["readinessProbe"]["httpGet"]["scheme"] == scheme
 
 
+def test_backups_are_scheduled_and_only_servers_get_the_credentials():
+    resources = render(
+        '--set-json=backup={"url":"s3://b?region=r","existingSecret":"s3","schedule":"0 2 * * *"}'
+    )
+    [server] = resources["StatefulSet"]["spec"]["template"]["spec"]["containers"]
+    assert "--backup-target=default=s3://b?region=r" in server["args"]
+    assert server["envFrom"] == [{"secretRef": {"name": "s3"}}]
+    [job] = resources["CronJob"]["spec"]["jobTemplate"]["spec"]["template"]["spec"]["containers"]
+    assert "--keep=7" in job["args"] and "envFrom" not in job
+
+
 def test_alerts_are_scoped_to_the_release():
     resources = render(
         "--set=monitoring.prometheusRule.enabled=true",

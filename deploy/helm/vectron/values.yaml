@@ -84,6 +84,14 @@ networkPolicy:
   enabled: true
   clients: []  # NetworkPolicyPeers that may use the client ports; empty allows all
 
+# Backups to S3-compatible storage. See docs/operations/backup.md.
+backup:
+  url: ""  # becomes the target `default`, e.g. s3://bucket/prefix?region=eu-west-1
+  existingSecret: ""  # has the keys AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY
+  schedule: ""  # for a CronJob, e.g. "0 2 * * *"
+  keep: 7  # how many scheduled backups to retain; 0 retains all
+  collections: []  # empty means all
+
 # The ServiceMonitor and the PrometheusRule require the Prometheus Operator.
 monitoring:
   serviceMonitor: {enabled: false, interval: 15s}

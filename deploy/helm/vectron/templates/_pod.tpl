@@ -69,6 +69,9 @@ spec:
         - --default-replication-factor=3
         {{- end }}
         {{- end }}
+        {{- with .root.Values.backup.url }}
+        - {{ print "--backup-target=default=" . | quote }}
+        {{- end }}
         {{- range $flag, $value := mergeOverwrite (deepCopy .root.Values.settings) ($values.settings | default dict) }}
         {{- range kindIs "slice" $value | ternary $value (list $value) }}
         - {{ printf "--%s=%v" $flag (kindIs "float64" . | ternary (int64 .) .) | quote }}
@@ -82,6 +85,11 @@ spec:
         - name: VECTRON_READ_ONLY_API_KEY
           valueFrom: {secretKeyRef: {name: {{ quote . }}, key: read-only-api-key, optional: true}}
         {{- end }}
+      {{- if .root.Values.backup.url }}
+      envFrom:
+        - secretRef:
+            name: {{ required "backup.url needs backup.existingSecret" .root.Values.backup.existingSecret | quote }}
+      {{- end }}
       ports:
         - {name: http, containerPort: 6333}
         - {name: grpc, containerPort: 6334}
