@@ -9,7 +9,7 @@ VENV := build/venv
 IMAGE ?= localhost/vectron:$(shell sed -n 's/^appVersion: //p' deploy/helm/vectron/Chart.yaml)
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z0-9-]+:.*## / {printf "  make %-15s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 build: ## build the release binary, build/release/vectron
 	@scripts/install-deps build
@@ -51,6 +51,17 @@ test-security: $(if $(VECTRON_BINARY),,build) ## scan a server with testssl.sh a
 	@python3 -m venv build/schemathesis
 	@build/schemathesis/bin/pip install --quiet schemathesis==4.32.5
 	@SCHEMATHESIS=$(CURDIR)/build/schemathesis/bin/schemathesis $(VENV)/bin/python -m pytest tests/security/scan.py
+
+.PHONY: test-s3
+MINIO ?= build/minio/bin/minio
+
+build/minio/bin/minio:
+	@micromamba create --yes --quiet --prefix $(CURDIR)/build/minio --channel conda-forge minio-server
+
+test-s3: $(if $(VECTRON_BINARY),,build) $(MINIO) ## test backups against MinIO, installed with micromamba unless MINIO=<file>
+	@scripts/install-deps example
+	@scripts/test-environment $(VENV)
+	@VECTRON_MINIO=$(abspath $(MINIO)) $(VENV)/bin/python -m pytest tests/backup/test_s3.py
 
 lint: ## check C++ formatting and layering, run clang-tidy and thread-safety analysis, and compile the benchmarks
 	@scripts/install-deps build test lint

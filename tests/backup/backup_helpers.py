@@ -1,0 +1,100 @@
+"""Data and requests that the backup tests share."""
+
+import json
+import random
+import subprocess
+import time
+
+from vectron_tools import vectron_process
+
+DIMENSION = 32
+
+
+def ok(server, method, path, body=None):
+    status, response = server.http(method, path, body)
+    assert status == 200, response
+    return response["result"]
+
+
+def exists(server, collection):
+    return ok(server, "GET", f"/collections/{collection}/exists")["exists"]
+
+
+def eventually(condition, timeout_s=60):
+    """Returns the first true result of `condition`."""
+    deadline = time.monotonic() + timeout_s
+    while not (result := condition()):
+        assert time.monotonic() < deadline, "timed out"
+        time.sleep(0.005)
+    return result
+
+
+def upsert(server, collection, ids, seed=1):
+    rng = random.Random(seed)
+    points = [
+        {
+            "id": number if number % 7 else f"00000000-0000-4000-8000-{number:012x}",
+            "vector": {
+                "": [rng.random() for _ in range(DIMENSION)],
+                "words": {"indices": [number % 50], "values": [rng.random()]},
+            },
+            "payload": {"color": rng.choice(["red", "grün"]), "nested": {"n": [number, 0.5]}},
+        }
+        for number in ids
+    ]
+    ok(server, "PUT", f"/collections/{collection}/points", {"points": points})
+
+
+def fill(server, collection, count=300, **settings):
+    """Creates a collection with some of everything, and returns its contents."""
+    path = f"/collections/{collection}"
+    vectors = {"vectors": {"size": DIMENSION, "distance": "Dot"}, "sparse_vectors": {"words": {}}}
+    ok(server, "PUT", path, vectors | {"metadata": {"owner": "shop"}} | settings)
+    ok(server, "PUT", f"{path}/index", {"field_name": "color", "field_schema": "keyword"})
+    upsert(server, collection, range(count))
+    ok(server, "POST", f"{path}/points/delete", {"points": [3, 4]})
+    ok(server, "PUT", f"{path}/id-sets/team", {"ids": [1, 2, 5, 999_999]})
+    state = contents(server, collection)
+    assert len(state["points"]) == count - 2
+    return state
+
+
+def contents(server, collection):
+    """Everything that a restore must preserve, whatever the number of shards and replicas."""
+    path = f"/collections/{collection}"
+    info = ok(server, "GET", path)
+    query = {"query": [1] * DIMENSION, "params": {"exact": True}}
+    query["filter"] = {"must": [{"key": "color", "match": {"value": "red"}}]}
+    hits = ok(server, "POST", f"{path}/points/query", query)["points"]
+    everything = {"limit": 5000, "with_vector": True}
+    return {
+        "points": ok(server, "POST", f"{path}/points/scroll", everything)["points"],
+        "nearest": [hit["id"] for hit in hits],
+        "id_set": ok(server, "POST", f"{path}/id-sets/team/scroll", {"limit": 100}),
+        "indexes": {name: index["data_type"] for name, index in info["payload_schema"].items()},
+        "vectors": info["config"]["params"]["vectors"],
+        "metadata": info["config"]["metadata"],
+    }
+
+
+def run_backup(server, *args):
+    """Runs `vectron backup ARGS` against `server` and returns the CompletedProcess."""
+    return subprocess.run(
+        [server.binary, "backup", *map(str, args), "--url", server.http_url],
+        env=vectron_process.environment(),
+        capture_output=True,
+        text=True,
+        timeout=120,
+        check=False,
+    )
+
+
+def backup(server, *args):
+    """Returns the JSON output of a `vectron backup` command that must succeed."""
+    done = run_backup(server, *args, "--json")
+    assert done.returncode == 0, done.stdout + done.stderr
+    return json.loads(done.stdout)
+
+
+def backup_names(server, *args):
+    return [each["name"] for each in backup(server, "list", *args)]

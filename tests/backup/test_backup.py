@@ -1,0 +1,182 @@
+"""Backup and restore with a directory target, through the command line."""
+
+import subprocess
+
+import pytest
+from backup_helpers import (
+    backup,
+    backup_names,
+    contents,
+    eventually,
+    exists,
+    fill,
+    ok,
+    run_backup,
+    upsert,
+)
+
+from vectron_tools import local_cluster
+
+
+@pytest.fixture(scope="module")
+def cluster(binary, tmp_path_factory):
+    """Three nodes that share the target `default`, and have the collection `shoes`."""
+    directory = tmp_path_factory.mktemp("backup")
+    cluster = local_cluster.Cluster(
+        binary, directory / "nodes", [f"--backup-target=default={directory / 'target'}"]
+    )
+    try:
+        cluster.up(3)
+        cluster.target = directory / "target"
+        cluster.shoes = fill(cluster.nodes[0], "shoes", 1000, shard_number=3, replication_factor=3)
+        alias = {"create_alias": {"alias_name": "products", "collection_name": "shoes"}}
+        ok(cluster.nodes[0], "POST", "/collections/aliases", {"actions": [alias]})
+        backup(cluster.nodes[0], "create", "base")
+        yield cluster
+    finally:
+        cluster.delete()
+
+
+def test_a_cluster_is_restored_on_one_new_node(cluster, make_server):
+    server = make_server(f"--backup-target=old={cluster.target}").start()
+    assert backup_names(server) == []
+    assert "shoes (998 points)" in run_backup(server, "list", "--target=old").stdout
+    assert "Restored shoes" in run_backup(server, "restore", "base", "--target=old").stdout
+    assert contents(server, "shoes") == contents(server, "products") == cluster.shoes
+    upsert(server, "shoes", [5000])
+    written = contents(server, "shoes")
+    server.kill9()
+    assert contents(server.start(), "shoes") == written != cluster.shoes
+
+
+@pytest.mark.parametrize("shard_count, replica_count", [(3, 2), (1, 3), (4, 1)])
+def test_restore_with_another_name_and_layout(cluster, shard_count, replica_count):
+    node, name = cluster.nodes[1], f"copy{shard_count}"
+    layout = (f"--shards={shard_count}", f"--replication-factor={replica_count}")
+    backup(node, "restore", "base", "--as", name, *layout)
+    assert contents(cluster.nodes[2], name) == cluster.shoes
+    params = ok(node, "GET", f"/collections/{name}")["config"]["params"]
+    assert (params["shard_number"], params["replication_factor"]) == (shard_count, replica_count)
+    assert ok(node, "GET", "/collections/shoes/aliases")["aliases"] != []
+    cluster.check_replicas()
+    ok(node, "DELETE", f"/collections/{name}")
+
+
+@pytest.mark.parametrize("victim", ["coordinator", "worker"])
+@pytest.mark.parametrize("kind", ["create", "restore"])
+def test_kill_during_a_job_leaves_all_or_nothing(cluster, kind, victim):
+    node, name = cluster.nodes[0], f"{kind}-{victim}"
+    killed = node if victim == "coordinator" else cluster.nodes[1]
+    if kind == "create":
+        command = ("create", name, "--collection=shoes")
+        job = ok(node, "POST", "/backups?wait=false", {"name": name, "collections": ["shoes"]})
+    else:
+        command = ("restore", "base", "--as", name)
+        job = ok(node, "POST", "/backups/base/restore?wait=false", {"new_name": name})
+
+    def poll():
+        return ok(node, "GET", f"/backup-jobs/{job['id']}")
+
+    eventually(lambda: (now := poll())["done_bytes"] > 0 or "finished_at" in now)
+    killed.kill9()
+    cluster.up()
+    if killed is node:
+        assert node.http("GET", f"/backup-jobs/{job['id']}")[0] == 404
+    else:
+        eventually(lambda: "finished_at" in poll(), timeout_s=120)
+    if not (name in backup_names(node) if kind == "create" else exists(node, name)):
+        assert killed is node or poll()["error"]
+        backup(node, *command)
+    if kind == "create":
+        backup(node, "restore", name, "--as", name, "--replication-factor=1")
+    assert contents(node, name) == contents(node, "shoes") == cluster.shoes
+    ok(node, "DELETE", f"/collections/{name}")
+
+
+def test_later_backups_reuse_files_and_outlive_earlier_ones(server):
+    before = fill(server, "shoes", 1000)
+    assert backup(server, "create", "first")["reused_bytes"] == 0
+    upsert(server, "shoes", [1, 2, 2000], seed=2)
+    after = contents(server, "shoes")
+    assert backup(server, "create", "second")["reused_bytes"] > 500 * 32 * 4  # most of the vectors
+    assert "already exists" in run_backup(server, "create", "second").stderr
+
+    assert run_backup(server, "restore", "first").returncode == 1
+    assert contents(server, "shoes") == after
+    backup(server, "restore", "first", "--replace")
+    assert contents(server, "shoes") == before != after
+    backup(server, "delete", "first")
+    backup(server, "restore", "second", "--replace")
+    assert contents(server, "shoes") == after
+    backup(server, "delete", "second")
+    assert list((server.data_dir / "backups/files").iterdir()) == []
+
+
+def test_retention_counts_only_its_label(server):
+    fill(server, "shoes", 10)
+    backup(server, "create", "manual")
+    for name in ("a", "b", "c"):
+        backup(server, "create", name, "--label=nightly", "--keep=2")
+    assert backup_names(server) == ["manual", "b", "c"]
+
+
+def test_damaged_files_are_detected(server):
+    shoes = fill(server, "shoes")
+    backup(server, "create", "damaged")
+    target = server.data_dir / "backups"
+    largest = max((target / "files").iterdir(), key=lambda path: path.stat().st_size)
+    for path in (largest, target / "manifests/damaged"):
+        intact = path.read_bytes()
+        flipped = bytearray(intact)
+        flipped[len(intact) // 2] ^= 1
+        for damaged in (flipped, intact[:-1]):
+            path.write_bytes(damaged)
+            for command in (["verify"], ["restore", "--replace"], ["restore", "--as=copy"]):
+                done = run_backup(server, *command, "damaged")
+                assert done.returncode == 4, done.stderr
+            assert contents(server, "shoes") == shoes and not exists(server, "copy")
+        path.write_bytes(intact)
+        backup(server, "verify", "damaged")
+
+
+def test_unusable_targets_fail_cleanly(make_server, tmp_path):
+    (tmp_path / "blocked").write_text("not a directory")
+    [port] = local_cluster.free_ports(1)
+    server = make_server(
+        f"--backup-target=blocked={tmp_path / 'blocked/backups'}",
+        f"--backup-target=down=s3://bucket?endpoint=http://127.0.0.1:{port}",
+        env={"AWS_ACCESS_KEY_ID": "user", "AWS_SECRET_ACCESS_KEY": "hunter2"},
+    ).start()
+    shoes = fill(server, "shoes", 10)
+    for target, exit_code in (("blocked", 1), ("down", 1), ("unknown", 2)):
+        done = run_backup(server, "create", "first", "--target", target)
+        assert done.returncode == exit_code and target in done.stderr, done.stderr
+        assert "hunter2" not in done.stderr + server.log()
+    assert run_backup(server, "create", "../escape").returncode == 2
+    assert contents(server, "shoes") == shoes
+    (tmp_path / "blocked").unlink()
+    backup(server, "create", "first", "--target=blocked")
+
+
+def test_a_full_target_lists_no_backup(make_server, tmp_path):
+    target = tmp_path / "small"
+    target.mkdir()
+    script = 'mount -t tmpfs -o size=192k tmpfs "$0" && exec "$@"'
+    launcher = ["unshare", "--map-root-user", "--mount", "sh", "-c", script, str(target)]
+    if subprocess.run([*launcher, "true"], capture_output=True, check=False).returncode != 0:
+        pytest.skip("cannot mount a file system in a user namespace")
+    server = make_server(f"--backup-target=default={target}")
+    server.launcher = launcher
+    fill(server.start(), "large", 2000)
+    fill(server, "small", 10)
+    status, response = server.http("POST", "/backups", {"name": "first"})
+    assert (status, response["status"]["reason"]) == (507, "DISK_FULL"), response
+    assert backup_names(server) == []
+    backup(server, "create", "first", "--collection=small")
+
+
+def test_the_command_sends_its_api_key(make_server):
+    server = make_server("--api-key=manage-key", "--read-only-api-key=read-key").start()
+    assert run_backup(server, "list").returncode == 1
+    assert run_backup(server, "list", "--api-key=read-key").returncode == 1
+    assert backup_names(server, "--api-key=manage-key") == []
