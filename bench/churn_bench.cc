@@ -216,9 +216,9 @@ class Churn {
   // because another thread may be doing the work.
   void WaitUntilIdle() {
     for (int idle = 0; idle < kIdlePolls;) {
-      const bool worked = Work();
-      idle = worked || index_->Stats().unindexed_vector_count > 0 ? 0 : idle + 1;
-      if (!worked) SleepUntil(SystemClock().Now() + kIdleSleep);
+      const bool made_progress = Work();
+      idle = made_progress || index_->Stats().unindexed_vector_count > 0 ? 0 : idle + 1;
+      if (!made_progress) SleepUntil(SystemClock().Now() + kIdleSleep);
     }
   }
 

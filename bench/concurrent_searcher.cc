@@ -69,12 +69,12 @@ void ConcurrentSearcher::CheckOne(size_t i) {
     if (std::find(after.begin(), after.end(), hit) == after.end()) continue;
     if (hit.distance > farthest) continue;
     ++expected_;
-    found_ += std::find(hits.begin(), hits.end(), hit) != hits.end();
+    found_count_ += std::find(hits.begin(), hits.end(), hit) != hits.end();
   }
 }
 
 double ConcurrentSearcher::recall() const {
-  return static_cast<double>(found_) / static_cast<double>(expected_);
+  return static_cast<double>(found_count_) / static_cast<double>(expected_);
 }
 
 std::string ConcurrentSearcher::Summary() const {

@@ -45,7 +45,7 @@ class ConcurrentSearcher {
   // Accessed only by the search thread until Stop returns.
   std::vector<double> wall_seconds_;
   std::vector<double> cpu_seconds_;
-  size_t found_ = 0;
+  size_t found_count_ = 0;
   size_t expected_ = 0;
   Thread thread_;  // Declared last because it uses the other members.
 };

@@ -190,12 +190,12 @@ size_t CountWithinDistance(const DataSet& data, const float* query,
 double RecallOf(const std::vector<std::vector<uint32_t>>& found, const std::vector<double>& bounds,
                 const DataSet& data) {
   size_t hits = 0;
-  size_t wanted = 0;
+  size_t expected_count = 0;
   for (size_t i = 0; i < found.size(); ++i) {
     hits += CountWithinDistance(data, data.Query(i), found[i], bounds[i]);
-    wanted += data.truth[i].size();
+    expected_count += data.truth[i].size();
   }
-  return static_cast<double>(hits) / static_cast<double>(wanted);
+  return static_cast<double>(hits) / static_cast<double>(expected_count);
 }
 
 }  // namespace vectron::bench

@@ -132,15 +132,15 @@ class Measurement {
 
   double RecallOfPass(const std::vector<std::vector<index::Hit>>& found) const {
     size_t hits = 0;
-    size_t wanted = 0;
+    size_t expected_count = 0;
     for (size_t i = 0; i < found.size(); ++i) {
       const std::vector<index::Hit>& truth = Truth(i);
-      wanted += truth.size();
+      expected_count += truth.size();
       for (const index::Hit& hit : truth) {
         hits += std::find(found[i].begin(), found[i].end(), hit) != found[i].end();
       }
     }
-    return static_cast<double>(hits) / static_cast<double>(wanted);
+    return static_cast<double>(hits) / static_cast<double>(expected_count);
   }
 
   const std::vector<index::Hit>& Truth(size_t query) const {

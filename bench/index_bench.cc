@@ -209,8 +209,9 @@ StatusOr<std::vector<Source>> SourcesOf(const Arguments& arguments) {
   std::vector<Source> sources;
   for (size_t i = 0; i < bases.size(); ++i) {
     Metric metric = Metric::kL2;
-    if (const size_t given = arguments.metrics.size(); given > 0) {
-      VECTRON_ASSIGN_OR_RETURN(metric, MetricFromName(arguments.metrics[std::min(i, given - 1)]));
+    if (const size_t metric_count = arguments.metrics.size(); metric_count > 0) {
+      VECTRON_ASSIGN_OR_RETURN(metric,
+                               MetricFromName(arguments.metrics[std::min(i, metric_count - 1)]));
     }
     const DataSetFiles files{.base = bases[i],
                              .queries = arguments.queries[i],

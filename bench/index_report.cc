@@ -31,9 +31,10 @@ std::vector<EqualEfRecall> EqualEfRecalls(const IndexReport& report) {
 
 // Returns the minimum of Vectron's recall minus hnswlib's, or NaN if they have no ef in common.
 double MinRecallDifference(const std::vector<EqualEfRecall>& beams) {
-  double least = std::nan("");
-  for (const EqualEfRecall& beam : beams) least = std::fmin(least, beam.ours - beam.theirs);
-  return least;
+  double min_difference = std::nan("");
+  for (const EqualEfRecall& beam : beams)
+    min_difference = std::fmin(min_difference, beam.ours - beam.theirs);
+  return min_difference;
 }
 
 void PrintPoints(const IndexReport& report) {

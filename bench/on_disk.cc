@@ -104,11 +104,11 @@ StatusOr<std::vector<DiskTimes>> MeasureOnDisk(const DataSet& data, index::Vecto
              on_disk.Stats().mapped_bytes, ResidentFraction(mappings));
   std::vector<DiskTimes> times;
   for (const uint32_t ef : kEfs) {
-    const auto nothing = [] {};
+    const auto no_op = [] {};
     const Pass cold = SearchAll(data, on_disk, ef, [&] { EvictPages(mappings); });
-    SearchAll(data, on_disk, ef, nothing);
-    const Pass memory = SearchAll(data, index, ef, nothing);
-    const Pass warm = SearchAll(data, on_disk, ef, nothing);
+    SearchAll(data, on_disk, ef, no_op);
+    const Pass memory = SearchAll(data, index, ef, no_op);
+    const Pass warm = SearchAll(data, on_disk, ef, no_op);
     times.push_back(
         {ef, memory.recall, warm.recall, memory.median_us, warm.median_us, cold.median_us});
   }

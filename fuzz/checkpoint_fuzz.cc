@@ -107,9 +107,9 @@ void CheckIndexWorks(VectorIndex& index) {
   options.exact = false;
   VECTRON_CHECK(index.Search(query, options)->size() == index.Stats().live_count);
 
-  MemoryFile again("");
-  VECTRON_CHECK(index.WriteCheckpoint(*index.TakeSnapshot(), again.path(), 0).ok());
-  const auto copy = VectorIndex::Load(index.options(), again.path());
+  MemoryFile resaved("");
+  VECTRON_CHECK(index.WriteCheckpoint(*index.TakeSnapshot(), resaved.path(), 0).ok());
+  const auto copy = VectorIndex::Load(index.options(), resaved.path());
   VECTRON_CHECK(copy.ok() && (*copy)->Stats().live_count == index.Stats().live_count);
 }
 

@@ -50,7 +50,7 @@ class Client {
   ~Client() {
     session_.Close({grpc::StatusCode::UNAVAILABLE, "closed"});
     DrainEvents();
-    VECTRON_CHECK(ended_ == calls_.size());
+    VECTRON_CHECK(ended_count_ == calls_.size());
   }
 
   bool Receive(std::string_view bytes) {
@@ -69,13 +69,13 @@ class Client {
   void DrainEvents() {
     for (const auto& event : session_.TakeEvents()) {
       VECTRON_CHECK(event.message.size() <= kMessageBytesMax);
-      if (event.end.has_value()) ++ended_;
+      if (event.end.has_value()) ++ended_count_;
     }
   }
 
   ClientSession session_{"server"};
   std::vector<std::shared_ptr<Call>> calls_;
-  size_t ended_ = 0;
+  size_t ended_count_ = 0;
 };
 
 // Returns the bytes that our own server sends in response: a message if `with_message`, otherwise

@@ -26,10 +26,10 @@ template <typename T>
 void Read(std::string_view bytes) {
   const StatusOr<T> value = cluster::Decode<T>(bytes);
   if (!value.ok()) return;
-  const std::string again = cluster::Encode(*value);
-  const StatusOr<T> same = cluster::Decode<T>(again);
+  const std::string reencoded = cluster::Encode(*value);
+  const StatusOr<T> same = cluster::Decode<T>(reencoded);
   // Compare only sizes, because the order of map entries may vary.
-  VECTRON_CHECK(same.ok() && cluster::Encode(*same).size() == again.size());
+  VECTRON_CHECK(same.ok() && cluster::Encode(*same).size() == reencoded.size());
 }
 
 // Splits `bytes` at every 0xff and reads the parts as a stream of frames.

@@ -16,9 +16,9 @@ namespace {
 std::string_view Take(std::string_view* input) {
   if (input->empty()) return {};
   const size_t size = static_cast<unsigned char>(input->front());
-  const std::string_view taken = input->substr(1, size);
-  input->remove_prefix(1 + taken.size());
-  return taken;
+  const std::string_view prefix = input->substr(1, size);
+  input->remove_prefix(1 + prefix.size());
+  return prefix;
 }
 
 void Append(std::string_view bytes, std::string* out) {

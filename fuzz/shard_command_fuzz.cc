@@ -33,11 +33,11 @@ void FuzzOne(std::string_view input) {
   const auto command = DecodeCommand(input);
   if (command.ok()) {
     const std::string encoded = Encode(*command);
-    const auto again = DecodeCommand(encoded);
-    VECTRON_CHECK(again.ok());
-    VECTRON_CHECK(again->op.has_value() == command->op.has_value());
-    VECTRON_CHECK(!again->op.has_value() || again->op->index() == command->op->index());
-    VECTRON_CHECK(Encode(*again) == encoded);
+    const auto round_trip = DecodeCommand(encoded);
+    VECTRON_CHECK(round_trip.ok());
+    VECTRON_CHECK(round_trip->op.has_value() == command->op.has_value());
+    VECTRON_CHECK(!round_trip->op.has_value() || round_trip->op->index() == command->op->index());
+    VECTRON_CHECK(Encode(*round_trip) == encoded);
   }
   // Returns a value or an error; either is fine.
   const auto outcome = vectron::shard::DecodeOutcome(input);

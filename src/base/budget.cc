@@ -49,10 +49,10 @@ size_t Budget::memory_bytes_left() const {
 
 Status Budget::Reserve(size_t bytes) {
   RequestMemoryPool* const pool = options_.pool.get();
-  const size_t own = memory_bytes_ += bytes;
+  const size_t request_bytes = memory_bytes_ += bytes;
   const bool fits_pool = pool == nullptr || (pool->used_bytes_ += bytes) <= pool->bytes_max_;
-  const bool fits_budget = own <= options_.memory_bytes_max;
-  if (fits_budget && (fits_pool || own <= kSmallRequestBytes)) return OkStatus();
+  const bool fits_budget = request_bytes <= options_.memory_bytes_max;
+  if (fits_budget && (fits_pool || request_bytes <= kSmallRequestBytes)) return OkStatus();
   Release(bytes);
   if (!fits_budget) {
     return MakeError(

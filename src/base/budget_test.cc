@@ -45,14 +45,14 @@ TEST(BudgetTest, ExpiredDeadlinePreventsWork) {
 
 TEST(BudgetTest, DestroyingChargeReleasesMemory) {
   const auto budget = std::make_shared<Budget>(Budget::Options{.memory_bytes_max = 100});
-  MemoryCharge kept(budget);
+  MemoryCharge outer_charge(budget);
   {
     const BudgetScope scope(budget.get());
     MemoryCharge temporary;
     EXPECT_TRUE(temporary.Add(60).ok());
-    EXPECT_EQ(ReasonOf(kept.Add(41)), Reason::kLimitExceeded);
+    EXPECT_EQ(ReasonOf(outer_charge.Add(41)), Reason::kLimitExceeded);
   }
-  EXPECT_TRUE(kept.Add(100).ok());
+  EXPECT_TRUE(outer_charge.Add(100).ok());
 }
 
 TEST(BudgetTest, AFullPoolRejectsOnlyLargeRequests) {

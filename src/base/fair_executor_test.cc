@@ -23,16 +23,16 @@ TEST(FairExecutorTest, GrantsSlotsUpToConcurrency) {
 
 TEST(FairExecutorTest, QueueIsBoundedAndWaitsForSlot) {
   FairExecutor executor({"test", 1, 2});
-  std::atomic<int> ran{0};
+  std::atomic<int> run_count{0};
   auto slot = std::make_unique<FairExecutor::Slot>(executor.TryEnter());
-  EXPECT_TRUE(executor.TrySubmit(1, [&] { ++ran; }));
-  EXPECT_TRUE(executor.TrySubmit(1, [&] { ++ran; }));
-  EXPECT_FALSE(executor.TrySubmit(1, [&] { ++ran; }));
+  EXPECT_TRUE(executor.TrySubmit(1, [&] { ++run_count; }));
+  EXPECT_TRUE(executor.TrySubmit(1, [&] { ++run_count; }));
+  EXPECT_FALSE(executor.TrySubmit(1, [&] { ++run_count; }));
   EXPECT_EQ(executor.queue_length(), 2u);
-  EXPECT_EQ(ran, 0);
+  EXPECT_EQ(run_count, 0);
   slot.reset();
   executor.Stop();
-  EXPECT_EQ(ran, 2);
+  EXPECT_EQ(run_count, 2);
   EXPECT_FALSE(executor.TrySubmit(1, [] {}));
 }
 

@@ -165,12 +165,12 @@ StatusOr<std::string> KeepJsonKeys(std::string_view base, const std::vector<std:
 void AppendJsonString(std::string_view text, std::string* out) {
   constexpr std::string_view kHex = "0123456789abcdef";
   out->push_back('"');
-  size_t plain = 0;  // Start of the current run of bytes that need no escaping.
+  size_t run_start = 0;  // Start of the current run of bytes that need no escaping.
   for (size_t i = 0; i < text.size(); ++i) {
     const auto c = static_cast<unsigned char>(text[i]);
     if (c >= 0x20 && c != '"' && c != '\\') continue;
-    out->append(text, plain, i - plain);
-    plain = i + 1;
+    out->append(text, run_start, i - run_start);
+    run_start = i + 1;
     out->push_back('\\');
     switch (c) {
       case '"':
@@ -192,7 +192,7 @@ void AppendJsonString(std::string_view text, std::string* out) {
         out->push_back(kHex[c & 15]);
     }
   }
-  out->append(text, plain);
+  out->append(text, run_start);
   out->push_back('"');
 }
 

@@ -303,8 +303,8 @@ std::string UnescapeJsonString(std::string_view raw) {
     if (c != 'u') {
       constexpr std::string_view kNames = "bfnrt";
       constexpr std::string_view kValues = "\b\f\n\r\t";
-      const size_t named = kNames.find(c);
-      text.push_back(named == std::string_view::npos ? c : kValues[named]);
+      const size_t escape_index = kNames.find(c);
+      text.push_back(escape_index == std::string_view::npos ? c : kValues[escape_index]);
       continue;
     }
     unsigned point = Hex4(raw.data() + i + 1);

@@ -8,13 +8,13 @@ namespace vectron {
 namespace {
 
 TEST(ThreadPoolTest, RunsEverythingQueuedBeforeStop) {
-  std::atomic<int> ran{0};
+  std::atomic<int> run_count{0};
   ThreadPool pool({.name = "pool", .thread_count = 3, .queue_count_max = 10'000});
-  for (int i = 0; i < 1000; ++i) ASSERT_TRUE(pool.TrySubmit([&] { ++ran; }));
+  for (int i = 0; i < 1000; ++i) ASSERT_TRUE(pool.TrySubmit([&] { ++run_count; }));
   pool.Stop();
-  EXPECT_EQ(ran, 1000);
-  EXPECT_FALSE(pool.TrySubmit([&] { ++ran; }));
-  EXPECT_EQ(ran, 1000);
+  EXPECT_EQ(run_count, 1000);
+  EXPECT_FALSE(pool.TrySubmit([&] { ++run_count; }));
+  EXPECT_EQ(run_count, 1000);
 }
 
 TEST(ThreadPoolTest, RejectsTasksWhenQueueIsFull) {

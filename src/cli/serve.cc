@@ -288,7 +288,8 @@ void AddServeCommand(CLI::App* app, int* exit_code) {
     option->type_name(std::string(setting.value_name))->expected(1);
     // For a single-valued flag the last occurrence wins, so users can override a wrapper script.
     setting.repeatable ? option->take_all() : option->take_last();
-    if (std::string shown = setting.show(defaults); !shown.empty()) option->default_str(shown);
+    if (std::string default_text = setting.show(defaults); !default_text.empty())
+      option->default_str(default_text);
   }
   serve->footer(
       "Each setting can also be given as an environment variable (--data-dir as VECTRON_DATA_DIR) "

@@ -171,9 +171,9 @@ bool FailureDetector::CanGrow(NodeId peer, uint64_t bytes) const {
   MutexLock lock(mutex_);
   const auto it = peers_.find(peer);
   if (it == peers_.end()) return true;
-  const Peer& known = it->second;
-  return known.pressure == MemoryPressure::kNormal &&
-         (known.growth_ticks == 0 || bytes < known.growth_bytes_left);
+  const Peer& peer_state = it->second;
+  return peer_state.pressure == MemoryPressure::kNormal &&
+         (peer_state.growth_ticks == 0 || bytes < peer_state.growth_bytes_left);
 }
 
 std::vector<NodeId> FailureDetector::Watched() const {

@@ -27,16 +27,16 @@ void ProposalQueue::DropCompleted() {
 }
 
 std::vector<ProposalQueue::Queued> ProposalQueue::TakeBatch() {
-  std::vector<Queued> taken;
+  std::vector<Queued> batch;
   size_t bytes = 0;
-  while (!queued_.empty() && taken.size() < kProposalsPerRound) {
+  while (!queued_.empty() && batch.size() < kProposalsPerRound) {
     Queued& next = queued_.front();
-    if (!taken.empty() && bytes + next.command.size() > kProposalBytesPerRound) break;
+    if (!batch.empty() && bytes + next.command.size() > kProposalBytesPerRound) break;
     bytes += next.command.size();
-    if (!next.waiter->completed()) taken.push_back(std::move(next));
+    if (!next.waiter->completed()) batch.push_back(std::move(next));
     queued_.pop_front();
   }
-  return taken;
+  return batch;
 }
 
 void ProposalQueue::OnAppended(std::vector<Queued> batch, LogIndex last, Term term) {

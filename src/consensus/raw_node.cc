@@ -160,8 +160,8 @@ absl::Status RawNode::ReportUnreachable(ReplicaId replica) {
   return core_->ToStatus(core_->node->report_unreachable(replica.value()));
 }
 
-absl::Status RawNode::ReportSnapshot(ReplicaId replica, bool arrived) {
-  return core_->ToStatus(core_->node->report_snapshot(replica.value(), arrived));
+absl::Status RawNode::ReportSnapshot(ReplicaId replica, bool delivered) {
+  return core_->ToStatus(core_->node->report_snapshot(replica.value(), delivered));
 }
 
 bool RawNode::HasReady() const { return core_->node->has_ready(); }

@@ -143,7 +143,7 @@ class RawNode {
   // If this leader is no longer a voter, transfers leadership and steps down.
   absl::Status StepDownRemoved();
   absl::Status ReportUnreachable(ReplicaId replica);
-  absl::Status ReportSnapshot(ReplicaId replica, bool arrived);
+  absl::Status ReportSnapshot(ReplicaId replica, bool delivered);
 
   bool HasReady() const;
   absl::Status TakeReady(Ready* ready);

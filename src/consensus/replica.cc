@@ -157,25 +157,25 @@ bool Replica::Resume() {
 }
 
 std::vector<ApplyTask> Replica::Take(size_t bytes_max) {
-  std::vector<ApplyTask> taken;
+  std::vector<ApplyTask> batch;
   size_t bytes = 0;
   MutexLock lock(mutex_);
   while (!closed_ && status_.health.ok() && !queue_.empty()) {
     ApplyTask& next = queue_.front();
     // Snapshots and entries that must be read from the log are never batched with other tasks.
-    const bool alone = !next.snapshot_dir.empty() || !next.in_memory;
-    if (!taken.empty() && (alone || bytes + next.block.size() > bytes_max)) break;
+    const bool needs_own_batch = !next.snapshot_dir.empty() || !next.in_memory;
+    if (!batch.empty() && (needs_own_batch || bytes + next.block.size() > bytes_max)) break;
     bytes += next.block.size();
     SubtractQueued(next.block.size());
-    taken.push_back(std::move(next));
+    batch.push_back(std::move(next));
     queue_.pop_front();
-    if (alone) break;
+    if (needs_own_batch) break;
   }
-  if (taken.empty()) {
+  if (batch.empty()) {
     applying_ = false;
     idle_.NotifyAll();
   }
-  return taken;
+  return batch;
 }
 
 bool Replica::Enter() {

@@ -120,9 +120,9 @@ void SessionTable::Record(const WriteSession& write, LogIndex index, const Apply
   active_.emplace(index, write.session);
 
   session.sequence_max = std::max(session.sequence_max, write.sequence);
-  const std::string& kept =
+  const std::string& stored_result =
       session.results.emplace(write.sequence, EncodeResult(result)).first->second;
-  changes->push_back({ResultKey(write.session, write.sequence), kept});
+  changes->push_back({ResultKey(write.session, write.sequence), stored_result});
 
   uint64_t floor = std::max(session.floor, std::min(write.acked_below, write.sequence));
   if (session.results.size() > options_.result_count_max) {

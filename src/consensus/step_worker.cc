@@ -91,7 +91,7 @@ void StepWorker::PostPeerRecovered(NodeId peer) {
 
 void StepWorker::Wake() {
   MutexLock lock(mutex_);
-  woken_ = true;
+  wake_requested_ = true;
   wake_.NotifyAll();
   batch_delay_.NotifyAll();
 }
@@ -99,12 +99,12 @@ void StepWorker::Wake() {
 void StepWorker::WaitForWork(TimePoint until) {
   MutexLock lock(mutex_);
   if (std::exchange(is_burst_, false)) batch_delay_.WaitFor(mutex_, kBatchDelay);
-  while (inbox_.empty() && !woken_) {
+  while (inbox_.empty() && !wake_requested_) {
     const Duration left = std::min(wait_until_, until) - services_.clock->Now();
     if (left <= Duration::zero()) break;
     wake_.WaitFor(mutex_, left);
   }
-  woken_ = false;
+  wake_requested_ = false;
 }
 
 StepWorker::Inbox StepWorker::TakeInbox() {
@@ -132,7 +132,7 @@ bool StepWorker::RunRound() {
   MutexLock lock(mutex_);
   group_count_ = groups_.size();
   wait_until_ = !touched_.empty() ? TimePoint()
-                : awake_.empty()
+                : awake_groups_.empty()
                     ? next_tick_ + (kHibernatedTickPeriod - 1) * services_.options->tick
                     : next_tick_;
   return !idle;
@@ -168,7 +168,7 @@ void StepWorker::Deliver(Inbox inbox, Round* round) {
       const GroupId id = removal.replica->group();
       group->Close(MakeError(Reason::kShuttingDown, "the group is stopping"), round);
       groups_.erase(id);
-      awake_.erase(id);
+      awake_groups_.erase(id);
       touched_.erase(id);
     }
     round->removed.push_back(std::move(removal.done));
@@ -181,10 +181,10 @@ void StepWorker::TickIfDue(Round* round) {
     next_tick_ += services_.options->tick;
     if (tick_count_ % kHibernatedTickPeriod == 0) {
       for (const auto& [id, group] : groups_) group->Tick(round);
-      touched_.insert(awake_.begin(), awake_.end());
+      touched_.insert(awake_groups_.begin(), awake_groups_.end());
       continue;
     }
-    for (const GroupId id : awake_) {
+    for (const GroupId id : awake_groups_) {
       groups_.at(id)->Tick(round);
       touched_.insert(id);
     }
@@ -201,9 +201,9 @@ void StepWorker::ProcessTouched(Round* round) {
     group.Process(round);
     if (group.HasMore()) touched_.insert(id);
     if (group.hibernated() || group.failed()) {
-      awake_.erase(id);
+      awake_groups_.erase(id);
     } else {
-      awake_.insert(id);
+      awake_groups_.insert(id);
     }
   }
 }
@@ -252,7 +252,7 @@ void StepWorker::CloseAll(const Status& error) {
     group->Close(error, &round);
   }
   touched_.clear();
-  awake_.clear();
+  awake_groups_.clear();
   groups_.clear();
   round.batch.RequireSync();
   SendOut(std::move(round));

@@ -97,7 +97,7 @@ class StepWorker {
 
   // Accessed only by the worker's thread.
   std::map<GroupId, std::unique_ptr<Group>> groups_;
-  std::set<GroupId> awake_;
+  std::set<GroupId> awake_groups_;
   std::set<GroupId> touched_;  // Groups that need a Process call.
   TimePoint next_tick_;
   TimePoint next_maintenance_;
@@ -110,7 +110,7 @@ class StepWorker {
   CondVar wake_;
   CondVar batch_delay_;  // Used for the batching delay. Posts do not signal it.
   Inbox inbox_ ABSL_GUARDED_BY(mutex_);
-  bool woken_ ABSL_GUARDED_BY(mutex_) = false;
+  bool wake_requested_ ABSL_GUARDED_BY(mutex_) = false;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   TimePoint wait_until_ ABSL_GUARDED_BY(mutex_);
   size_t group_count_ ABSL_GUARDED_BY(mutex_) = 0;

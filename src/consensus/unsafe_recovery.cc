@@ -18,12 +18,13 @@ namespace {
 // Returns a Raft core with all membership changes in the log applied.
 StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options, LogIndex applied,
                                                     const LogStore& log, const GroupLogState& state,
-                                                    const Membership& known) {
+                                                    const Membership& initial_membership) {
   RawNode::Options core;
   core.group = options.group;
   core.self = options.successor_of;
   core.applied = applied;
-  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<RawNode> node, RawNode::Create(core, state, known));
+  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<RawNode> node,
+                           RawNode::Create(core, state, initial_membership));
   for (const LogIndex index : state.conf_changes) {
     if (index <= state.membership_index) continue;
     VECTRON_ASSIGN_OR_RETURN(const EntryBlock block, log.Read(options.group, index, index, 0));
@@ -38,12 +39,12 @@ StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options,
   return node;
 }
 
-// Returns the changes that leave `sole` as the only member. Each changes one member, because joint
-// consensus would need the lost voters.
-std::vector<std::string> ChangesTo(const Member& sole, const Membership& from) {
+// Returns the changes that leave `survivor` as the only member. Each changes one member, because
+// joint consensus would need the lost voters.
+std::vector<std::string> ChangesTo(const Member& survivor, const Membership& from) {
   std::vector<std::string> changes;
   if (from.IsJoint()) changes.emplace_back();  // An empty change leaves the joint configuration.
-  changes.push_back(RawNode::EncodeAddition(sole));
+  changes.push_back(RawNode::EncodeAddition(survivor));
   for (const auto* replicas : {&from.voters, &from.learners, &from.learners_next}) {
     for (const ReplicaId replica : *replicas) changes.push_back(RawNode::EncodeRemoval(replica));
   }
@@ -72,8 +73,9 @@ Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
     state->conf_changes.push_back(state->last_index);
     AppendEntry({state->last_index, term, EntryType::kConfChangeV2, "", change}, &block);
   }
-  const Membership& sole = members->membership();
-  VECTRON_CHECK(sole.voters == std::vector{options.self} && sole.nodes.size() == 1);
+  const Membership& final_membership = members->membership();
+  VECTRON_CHECK(final_membership.voters == std::vector{options.self} &&
+                final_membership.nodes.size() == 1);
   VECTRON_LOG_WARN(
       "group {}: unsafe recovery: replica {} continues as sole replica {} after entry {}; {} "
       "entries were not known to be committed",
@@ -82,7 +84,7 @@ Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
       old_last_index.value() - std::min(old_last_index, state->hard_state.commit).value());
   state->hard_state = {term, ReplicaId(), state->last_index};
   state->term_runs.push_back({Next(old_last_index), term});
-  *local = {sole, options.self, false};
+  *local = {final_membership, options.self, false};
   state->membership = EncodeLocalMembership(*local);
   state->membership_index = state->last_index;
   batch->Append(options.group, Next(old_last_index), std::move(block));

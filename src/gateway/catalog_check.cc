@@ -52,11 +52,12 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
 
 // Returns a map with the marked collection as it was just before its fence was raised. A shard that
 // admits this map has not committed the fence, so the change cannot have been committed either.
-CachedMap BeforeFence(const cluster::CollectionInfo& marked, const std::string& name) {
-  const Fence& fence = marked.shards.front().fence;
+CachedMap BeforeFence(const cluster::CollectionInfo& fenced_collection, const std::string& name) {
+  const Fence& fence = fenced_collection.shards.front().fence;
   auto map = std::make_shared<cluster::ClusterMap>();
-  map->version = (marked.config.name == name ? fence.by_name : fence.by_alias) - 1;
-  map->collections.emplace(marked.config.name, marked).first->second.changing = FenceScope::kNone;
+  map->version = (fenced_collection.config.name == name ? fence.by_name : fence.by_alias) - 1;
+  map->collections.emplace(fenced_collection.config.name, fenced_collection)
+      .first->second.changing = FenceScope::kNone;
   return {std::move(map)};
 }
 
@@ -64,8 +65,8 @@ CachedMap BeforeFence(const cluster::CollectionInfo& marked, const std::string& 
 // supersedes `known`.
 class MapWait : public std::enable_shared_from_this<MapWait> {
  public:
-  MapWait(Core* core, CachedMap known, Callback<cluster::ClusterMapPtr> done)
-      : core_(core), known_(std::move(known)), done_(std::move(done)) {}
+  MapWait(Core* core, CachedMap cached_map, Callback<cluster::ClusterMapPtr> done)
+      : core_(core), cached_map_(std::move(cached_map)), done_(std::move(done)) {}
 
   void Start(Deadline deadline) {
     PollLater();
@@ -79,7 +80,7 @@ class MapWait : public std::enable_shared_from_this<MapWait> {
   void PollLater() {
     core_->timers().RunAfter(kCachePollPeriod, [self = shared_from_this()] {
       if (self->is_finished_) return;
-      if (!self->core_->routing().Cached().Supersedes(self->known_)) return self->PollLater();
+      if (!self->core_->routing().Cached().Supersedes(self->cached_map_)) return self->PollLater();
       self->Finish(cluster::ClusterMapPtr());
     });
   }
@@ -92,7 +93,7 @@ class MapWait : public std::enable_shared_from_this<MapWait> {
   }
 
   Core* const core_;
-  const CachedMap known_;
+  const CachedMap cached_map_;
   Callback<cluster::ClusterMapPtr> done_;
   std::atomic<bool> is_finished_{false};
 };

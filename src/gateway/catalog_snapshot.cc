@@ -52,11 +52,11 @@ void CatalogSnapshot::Invalidate() {
 
 bool CatalogSnapshot::Replace(cluster::ClusterMapPtr map) {
   MutexLock lock(mutex_);
-  const bool differs =
+  const bool has_changed =
       state_ == State::kInvalid || cached_.map == nullptr || cached_.map->version != map->version;
   cached_ = {std::move(map)};
   state_ = State::kCurrent;
-  return differs;
+  return has_changed;
 }
 
 void CatalogSnapshot::Reset(CachedMap cached) {
@@ -98,8 +98,8 @@ std::optional<std::string> CatalogSnapshot::FindUnconfirmed() const {
 }
 
 CatalogSnapshot::Name& CatalogSnapshot::Track(const std::string& name) {
-  for (Name& known : names_) {
-    if (known.text == name) return known;
+  for (Name& entry : names_) {
+    if (entry.text == name) return entry;
   }
   return names_.emplace_back(Name{name});
 }

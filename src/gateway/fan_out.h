@@ -162,8 +162,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       // Reserve time to return the results of the shards that did respond.
       part_deadline_ = now + (part_deadline_ - now) / 10 * 9;
     }
-    Status fits = ChargeCopies(collection->shards);
-    if (!fits.ok()) return op_.Fail(core_, std::move(fits));
+    Status charge_status = ChargeCopies(collection->shards);
+    if (!charge_status.ok()) return op_.Fail(core_, std::move(charge_status));
     // Even cheap reads of many shards would occupy the caller's thread for too long.
     constexpr size_t kInlineShardsMax = 8;
     if (collection->shards.size() > kInlineShardsMax) op_.options.must_offload = true;
@@ -237,9 +237,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
                                         fmt::format("unknown node {}", part->target.value())));
     }
     op_.Send(*worker, *part, part_deadline_,
-             [held = std::shared_ptr<PartType>(this->shared_from_this(), part)](
+             [shared_part = std::shared_ptr<PartType>(this->shared_from_this(), part)](
                  StatusOr<Response> response) {
-               held->owner->OnResponse(held.get(), std::move(response));
+               shared_part->owner->OnResponse(shared_part.get(), std::move(response));
              });
   }
 
@@ -320,9 +320,10 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     const size_t rounds = part->attempts / std::max<size_t>(part->shard->replicas.size(), 1);
     const TimePoint when = core_.clock().Now() + core_.Backoff(static_cast<uint32_t>(rounds));
     if (when >= part_deadline_ || part->retry_window.IsExhausted()) return StopRetrying(part);
-    core_.timers().RunAt(when, [held = std::shared_ptr<PartType>(this->shared_from_this(), part)] {
-      held->owner->Send(held.get());
-    });
+    core_.timers().RunAt(when,
+                         [shared_part = std::shared_ptr<PartType>(this->shared_from_this(), part)] {
+                           shared_part->owner->Send(shared_part.get());
+                         });
   }
 
   void Reroute(PartType* part) {
@@ -331,14 +332,14 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     }
     // Another replica may serve the part even if placement is down.
     const Deadline deadline = std::min(part_deadline_, core_.clock().Now() + kRefreshTimeout);
-    core_.routing().RefreshPast(part->collection.map->version, deadline,
-                                [held = std::shared_ptr<PartType>(this->shared_from_this(), part)](
-                                    StatusOr<cluster::ClusterMapPtr> map) {
-                                  FanOut* self = held->owner;
-                                  if (map.ok())
-                                    return self->OnRerouted(held.get(), *std::move(map));
-                                  self->SendLater(held.get());
-                                });
+    core_.routing().RefreshPast(
+        part->collection.map->version, deadline,
+        [shared_part = std::shared_ptr<PartType>(this->shared_from_this(), part)](
+            StatusOr<cluster::ClusterMapPtr> map) {
+          FanOut* self = shared_part->owner;
+          if (map.ok()) return self->OnRerouted(shared_part.get(), *std::move(map));
+          self->SendLater(shared_part.get());
+        });
   }
 
   void OnRerouted(PartType* part, cluster::ClusterMapPtr map) {

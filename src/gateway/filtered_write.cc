@@ -61,7 +61,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
                       if (!page.ok()) return self->Fail(page.status());
                       if (self->retry_ids_.empty()) {
                         self->from_ = page->next;
-                        self->uncounted_ = page->records.size();
+                        self->uncounted_points_ = page->records.size();
                       }
                       self->page_ = *std::move(page);
                       self->SkipWrittenPoints();
@@ -106,9 +106,9 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
       MergeSessionToken(report->token, &report_.token);
       // A point that another client changed after our write looks skipped and is written again, so
       // cap the count at the size of the page.
-      const uint64_t counted = std::min(report->changed_count, uncounted_);
-      report_.changed_count += counted;
-      uncounted_ -= counted;
+      const uint64_t newly_changed = std::min(report->changed_count, uncounted_points_);
+      report_.changed_count += newly_changed;
+      uncounted_points_ -= newly_changed;
       for (const WriteReport::CommittedPart& part : report->committed_parts) {
         if (part.result.changed_count >= part.ids.size()) {
           committed_.insert(part.ids.begin(), part.ids.end());
@@ -178,7 +178,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   std::set<PointId> committed_;     // Points of the page that are known to be written.
   // For the points of a shard that skipped some of them, the version of those that it wrote.
   std::map<PointId, uint64_t> sent_at_;
-  uint64_t uncounted_ = 0;  // The most that the page can still add to changed_count.
+  uint64_t uncounted_points_ = 0;  // The most that the page can still add to changed_count.
   int conflict_count_ = 0;
   WriteReport report_;
 };

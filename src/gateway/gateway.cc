@@ -86,7 +86,8 @@ class GatewayImpl final : public Gateway {
     return [this, is_subrequest, tenant = TenantOf(collection), budget = core_.BudgetOf(options),
             done = std::move(done)](StatusOr<Report> report) mutable {
       if (report.ok()) {
-        if (Status fits = ChargeReport(budget, &*report); !fits.ok()) report = std::move(fits);
+        if (Status charge_status = ChargeReport(budget, &*report); !charge_status.ok())
+          report = std::move(charge_status);
       }
       if (!is_subrequest) return done(std::move(report));
       core_.Compute(tenant, budget, [done = std::move(done), report = std::move(report)]() mutable {

@@ -53,7 +53,7 @@ struct RequestOptions {
   // thread.
   bool must_offload = false;
   // Writes only. The client's exactly-once session, which lets it keep retrying after the gateway
-  // has given up. If the session id is 0, the gateway uses its own.
+  // has cancelled. If the session id is 0, the gateway uses its own.
   WriteSession write_session;
   // Writes by id only. If not null, points that were modified or deleted after these versions are
   // skipped.

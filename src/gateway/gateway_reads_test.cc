@@ -247,16 +247,16 @@ TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
 TEST_F(GatewayReadsTest, PartialSearchSkipsShardThatFailsDuringFetch) {
   const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(Line(0, 100))->status.ok());
-  const ShardId gone = info.shards.front().id;
+  const ShardId removed_shard = info.shards.front().id;
   cluster_.AfterRead(info.shards.back().id, [&] {
-    cluster_.Inject(gone, {MakeError(Reason::kUnavailable, "gone")}, 100'000);
+    cluster_.Inject(removed_shard, {MakeError(Reason::kUnavailable, "gone")}, 100'000);
   });
   RequestOptions options;
   options.allow_partial = true;
   options.deadline = SystemClock().Now() + milliseconds(500);
   const auto found = Search({{.vector = {0, 1}, .k = 90}}, {.vectors = true}, options);
   ASSERT_TRUE(found.ok()) << found.status();
-  EXPECT_THAT(found->missing_shards, ElementsAre(gone));
+  EXPECT_THAT(found->missing_shards, ElementsAre(removed_shard));
   EXPECT_GT(found->results[0].size(), 30u);
 }
 
@@ -451,10 +451,10 @@ TEST_F(GatewayReplicasTest, VerifyComparesReplicasAtOneLogIndex) {
   cluster_.SetLeader(shard, other);
   cluster_.FreezeOtherReplicas(shard, other);
   ASSERT_TRUE(Write(DeletePoints{Ids(0, 1)})->status.ok());
-  const auto different = verify(shard);
-  ASSERT_TRUE(different.ok()) << different.status();
-  EXPECT_EQ(different->replicas[1].content->point_count, content.point_count - 1);
-  EXPECT_EQ(different->replicas[2].content->point_count, content.point_count);
+  const auto mismatch = verify(shard);
+  ASSERT_TRUE(mismatch.ok()) << mismatch.status();
+  EXPECT_EQ(mismatch->replicas[1].content->point_count, content.point_count - 1);
+  EXPECT_EQ(mismatch->replicas[2].content->point_count, content.point_count);
   EXPECT_EQ(ReasonOf(verify(ShardId(9999)).status()), Reason::kInvalidArgument);
 }
 

@@ -387,9 +387,9 @@ TEST_F(GatewayTest, SeesOwnCollectionChangesImmediately) {
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_THAT(report->info.shards, SizeIs(2));
   EXPECT_EQ(report->stats.point_count, 0u);
-  const auto again = Await<cluster::CollectionInfo>(
+  const auto repeated = Await<cluster::CollectionInfo>(
       [&](auto done) { gateway_->CreateCollection({Config(2)}, kNoDeadline, std::move(done)); });
-  EXPECT_EQ(ReasonOf(again.status()), Reason::kCollectionExists);
+  EXPECT_EQ(ReasonOf(repeated.status()), Reason::kCollectionExists);
   const auto drop = [&](auto done) {
     gateway_->DropCollection(kName, kNoDeadline, std::move(done));
   };

@@ -61,13 +61,13 @@ void CallAllReplicas(Core& core, std::vector<cluster::ShardReplica> replicas,
 // Adds a failure for each copy of the shard in `map` that the compaction did not reach.
 void AddMissedReplicas(const cluster::ClusterMap& map, ShardId shard, CompactReport* report) {
   const auto add = [&](ReplicaId replica, NodeId node, std::string_view message) {
-    for (const CompactReport::Replica& asked : report->replicas) {
-      if (asked.info.replica == replica) return;
+    for (const CompactReport::Replica& reported_replica : report->replicas) {
+      if (reported_replica.info.replica == replica) return;
     }
-    CompactReport::Replica& missed = report->replicas.emplace_back();
-    missed.info.replica = replica;
-    missed.info.node = node;
-    missed.result = MakeError(Reason::kUnavailable, message);
+    CompactReport::Replica& missed_replica = report->replicas.emplace_back();
+    missed_replica.info.replica = replica;
+    missed_replica.info.node = node;
+    missed_replica.result = MakeError(Reason::kUnavailable, message);
   };
   for (const cluster::Tombstone& removed : map.tombstones) {
     if (removed.group != GroupOf(shard)) continue;
@@ -103,10 +103,10 @@ Status MarkOperation::Validate(const cluster::CollectionInfo& info, const Limits
 
 // If the shard no longer exists because it was split, uses one of the resulting shards.
 std::vector<std::pair<const cluster::ShardInfo*, ShardId>> MarkOperation::Split(
-    ShardId wanted, const ShardPointers& shards) const {
+    ShardId shard_id, const ShardPointers& shards) const {
   const auto it = std::find_if(shards.begin(), shards.end(),
-                               [wanted](const auto* shard) { return shard->id == wanted; });
-  return {{it == shards.end() ? shards.front() : *it, wanted}};
+                               [shard_id](const auto* shard) { return shard->id == shard_id; });
+  return {{it == shards.end() ? shards.front() : *it, shard_id}};
 }
 
 void MarkOperation::Send(cluster::WorkerApi& worker, const Part<MarkOperation>& part,

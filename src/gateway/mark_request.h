@@ -30,7 +30,7 @@ class MarkOperation : public OperationBase {
   void Begin(Core&, const CollectionView&) {}
   ShardId TakeInput() const { return shard_; }
   std::vector<std::pair<const cluster::ShardInfo*, ShardId>> Split(
-      ShardId wanted, const ShardPointers& shards) const;
+      ShardId shard_id, const ShardPointers& shards) const;
   void Send(cluster::WorkerApi& worker, const Part<MarkOperation>& part, Deadline deadline,
             Callback<cluster::MarkResult> done) const;
   void Finish(Core& core, const std::vector<Part<MarkOperation>*>& parts);

@@ -76,7 +76,7 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op
 }
 
 WriteOp JoinWrite(std::vector<WriteOp> pieces) {
-  WriteOp whole = std::move(pieces.front());
+  WriteOp joined_op = std::move(pieces.front());
   std::visit(
       [&]<typename Op>(Op& typed) {
         for (size_t i = 1; i < pieces.size(); ++i) {
@@ -84,8 +84,8 @@ WriteOp JoinWrite(std::vector<WriteOp> pieces) {
             ItemsOf(typed).push_back(std::move(item));
         }
       },
-      whole);
-  return whole;
+      joined_op);
+  return joined_op;
 }
 
 std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> SplitIds(
@@ -137,9 +137,9 @@ std::vector<ScoredRecord> MergeTopK(const std::vector<std::vector<ScoredRecord>*
     if (a.score != b.score) return (a.score < b.score) == (order == ScoreOrder::kSmallestFirst);
     return a.record.id < b.record.id;
   };
-  const size_t kept = std::min<size_t>(k, merged.size());
-  if (!ChargedSort(&merged, better, kept)) return {};
-  merged.resize(kept);
+  const size_t result_count = std::min<size_t>(k, merged.size());
+  if (!ChargedSort(&merged, better, result_count)) return {};
+  merged.resize(result_count);
   return merged;
 }
 
@@ -161,9 +161,9 @@ std::vector<Record> MergeOrdered(const std::vector<ScrollPage*>& pages, bool is_
     if (IsOrderedBefore(other, one)) return is_descending;
     return a.id < b.id;
   };
-  const size_t kept = std::min<size_t>(limit, merged.size());
-  if (!ChargedSort(&merged, is_before, kept)) return {};
-  merged.resize(kept);
+  const size_t result_count = std::min<size_t>(limit, merged.size());
+  if (!ChargedSort(&merged, is_before, result_count)) return {};
+  merged.resize(result_count);
   return merged;
 }
 
@@ -182,9 +182,9 @@ ScrollPage MergePages(const std::vector<ScrollPage*>& pages, uint32_t limit) {
   const auto known_end = std::partition_point(
       merged.records.begin(), merged.records.end(),
       [&](const Record& record) { return !merged.next.has_value() || record.id < *merged.next; });
-  const size_t known = static_cast<size_t>(known_end - merged.records.begin());
-  if (known > limit) merged.next = merged.records[limit].id;
-  merged.records.resize(std::min<size_t>(known, limit));
+  const size_t complete_count = static_cast<size_t>(known_end - merged.records.begin());
+  if (complete_count > limit) merged.next = merged.records[limit].id;
+  merged.records.resize(std::min<size_t>(complete_count, limit));
   return merged;
 }
 

@@ -77,10 +77,10 @@ TEST(SplitWriteTest, IdSetChangeGoesToEveryShard) {
 
 TEST(MergeSessionTokenTest, KeepsLargerIndexPerShard) {
   const auto token = [](std::vector<std::pair<uint64_t, uint64_t>> pairs) {
-    SessionToken made;
+    SessionToken new_token;
     for (const auto& [shard, index] : pairs)
-      made.seen.emplace_back(ShardId(shard), LogIndex(index));
-    return made;
+      new_token.seen.emplace_back(ShardId(shard), LogIndex(index));
+    return new_token;
   };
   SessionToken seen = token({{17, 5}, {16, 2}});
   MergeSessionToken(token({{16, 7}, {17, 4}, {20, 1}}), &seen);

@@ -303,9 +303,9 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
   if (!merged.ok()) return reply_(merged);
   if (fetch_top_hits_) return FetchTopHits(core, succeeded->collection->id, std::move(report));
   // Each shard has checked only its own results against the limit.
-  const Status fits =
+  const Status size_status =
       parts.size() > 1 ? CheckResponseSize(report.results, core.limits()) : OkStatus();
-  if (!fits.ok()) return reply_(fits);
+  if (!size_status.ok()) return reply_(size_status);
   reply_(std::move(report));
 }
 
@@ -351,7 +351,8 @@ void SearchOperation::FetchTopHits(Core& core, CollectionId id, SearchReport rep
   }
   ids = DeduplicateIds(std::move(ids));
   if (ids.empty()) return reply_(std::move(report));
-  if (Status fits = ChargeReport(options.budget, &report); !fits.ok()) return reply_(fits);
+  if (Status charge_status = ChargeReport(options.budget, &report); !charge_status.ok())
+    return reply_(charge_status);
   RequestOptions second = AtLeastAsNewAs(report.token, options);
   if (options.allow_partial) {
     // Leave time to restart without a shard that does not respond.
@@ -447,8 +448,8 @@ void GetOperation::Finish(Core& core, const std::vector<Part<GetOperation>*>& pa
     for (Part<GetOperation>* part : parts) {
       auto& records = part->outcome->records;
       for (const Record& record : records) {
-        Status fits = meter.Add(record);
-        if (!fits.ok()) return done_(std::move(fits));
+        Status size_status = meter.Add(record);
+        if (!size_status.ok()) return done_(std::move(size_status));
       }
       std::move(records.begin(), records.end(), std::back_inserter(found));
     }
@@ -541,8 +542,8 @@ void ScrollOperation::FinishOrdered(Core& core, CollectionId id,
     // Each shard has checked only its own page against the limit.
     ResponseMeter meter(core.limits());
     for (const Record& record : report.records) {
-      Status fits = meter.Add(record);
-      if (!fits.ok()) return reply_(std::move(fits));
+      Status size_status = meter.Add(record);
+      if (!size_status.ok()) return reply_(std::move(size_status));
     }
     return reply_(std::move(report));
   }

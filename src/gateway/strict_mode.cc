@@ -48,8 +48,8 @@ using Value = simdjson::dom::element;
 template <typename T, typename Fields>
 bool ReadInto(const Fields& fields, std::string_view name, Value value, StrictMode* mode,
               Status* status) {
-  for (const auto& [known, member] : fields) {
-    if (known != name) continue;
+  for (const auto& [field_name, member] : fields) {
+    if (field_name != name) continue;
     T read{};
     if (value.get(read) == simdjson::SUCCESS) {
       mode->*member = read;

@@ -59,8 +59,9 @@ Status Summarize(const WriteReport& report, const Status& worst) {
     return PartialWriteError(worst, "the change was applied on only some shards; retry it",
                              report.changed_count);
   }
-  const bool mixed = is_partial || (!report.not_done.empty() && !report.unknown.empty());
-  if (!mixed) return worst;
+  const bool has_mixed_outcomes =
+      is_partial || (!report.not_done.empty() && !report.unknown.empty());
+  if (!has_mixed_outcomes) return worst;
   const auto& failed = IsOutcomeUnknown(worst) ? report.unknown : report.not_done;
   const size_t total = report.done.size() + report.not_done.size() + report.unknown.size();
   const std::string progress =

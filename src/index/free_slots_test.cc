@@ -27,9 +27,9 @@ class FreeSlotsTest : public ::testing::Test {
 TEST_F(FreeSlotsTest, ReturnsEachSlotOnce) {
   EXPECT_EQ(free_.Take(), std::nullopt);
   free_.Add(std::vector<Slot>{70'000, 5, 3});
-  std::set<Slot> taken;
-  for (int i = 0; i < 3; ++i) taken.insert(free_.Take().value());
-  EXPECT_EQ(taken, (std::set<Slot>{3, 5, 70'000}));
+  std::set<Slot> allocated;
+  for (int i = 0; i < 3; ++i) allocated.insert(free_.Take().value());
+  EXPECT_EQ(allocated, (std::set<Slot>{3, 5, 70'000}));
   EXPECT_EQ(free_.Take(), std::nullopt);
   EXPECT_TRUE(released_.empty());
 }

@@ -30,18 +30,18 @@ template <typename Scratch>
 class ThreadScratch {
  public:
   ThreadScratch() {
-    thread_local Kept kept;
-    if (!kept.taken) {
-      kept.taken = true;
-      kept_ = &kept;
-      scratch_ = &kept.scratch;
+    thread_local Kept cache;
+    if (!cache.taken) {
+      cache.taken = true;
+      cache_ = &cache;
+      scratch_ = &cache.scratch;
     } else {
-      own_ = std::make_unique<Scratch>();
-      scratch_ = own_.get();
+      owned_scratch_ = std::make_unique<Scratch>();
+      scratch_ = owned_scratch_.get();
     }
   }
   ~ThreadScratch() {
-    if (kept_ != nullptr) kept_->taken = false;
+    if (cache_ != nullptr) cache_->taken = false;
   }
   ThreadScratch(const ThreadScratch&) = delete;
   ThreadScratch& operator=(const ThreadScratch&) = delete;
@@ -53,8 +53,8 @@ class ThreadScratch {
     Scratch scratch;
     bool taken = false;
   };
-  Kept* kept_ = nullptr;
-  std::unique_ptr<Scratch> own_;
+  Kept* cache_ = nullptr;
+  std::unique_ptr<Scratch> owned_scratch_;
   Scratch* scratch_ = nullptr;
 };
 
@@ -285,13 +285,13 @@ void HnswIndex::LinkOne(const UnindexedQueue::Claimed& claimed, LinkScratch* scr
 bool HnswIndex::Consolidate() {
   if (core_.SlotCount() == 0 || !consolidate_mutex_.TryLock()) return false;
   std::vector<Slot> freed;
-  const bool worked = consolidator_.Step(&freed);
+  const bool made_progress = consolidator_.Step(&freed);
   core_.epochs.Collect();
   // Reuse low slots first, so that an index that has shrunk occupies few pages.
   std::sort(freed.begin(), freed.end(), std::greater<>());
   free_.Add(freed);
   consolidate_mutex_.Unlock();
-  return worked;
+  return made_progress;
 }
 
 bool HnswIndex::PurgeDeleted(const Snapshot& snapshot) {

@@ -51,13 +51,13 @@ struct IndexCore {
       return fallback_tracker.fallback_rate() <= kBuildFallbackRateMax;
     });
   }
-  // Returns a scorer that uses codes if they exist, none is clipped, and `accepts` approves their
+  // Returns a scorer that uses codes if they exist, none is clipped, and `predicate` approves their
   // fallback rate. Otherwise the scorer uses floats.
   template <typename Accepts>
-  Scorer MakeScorerIf(Accepts&& accepts) const {
+  Scorer MakeScorerIf(Accepts&& predicate) const {
     const CodeSet* set = options.quantization == Quantization::kSq8 ? codes.current() : nullptr;
     const bool use = set != nullptr && !set->has_clipped_codes.load(std::memory_order_relaxed) &&
-                     accepts(set->fallback_tracker);
+                     predicate(set->fallback_tracker);
     return Scorer(space, use ? set : nullptr);
   }
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }

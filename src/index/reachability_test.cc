@@ -29,14 +29,15 @@ Vectors RowsOf(const SyntheticDataset& data) {
 // Searches for each vector with the given ef and returns how many searches miss the nearest
 // neighbor.
 size_t CountMissed(const VectorIndex& index, const Vectors& vectors, uint32_t ef) {
-  size_t missed = 0;
+  size_t missed_count = 0;
   for (const auto& vector : vectors) {
     SearchOptions options{.k = 1, .ef = ef};
     const auto found = SearchOrDie(index, vector, options);
     options.exact = true;
-    missed += found.empty() || found[0].distance > SearchOrDie(index, vector, options)[0].distance;
+    missed_count +=
+        found.empty() || found[0].distance > SearchOrDie(index, vector, options)[0].distance;
   }
-  return missed;
+  return missed_count;
 }
 
 // Returns recall@k over the dataset's queries.
@@ -138,9 +139,9 @@ TEST(Reachability, FindsVectorsThatShareACode) {
     const Vectors subset(vectors.begin(), vectors.begin() + 300);
     size_t missed_before = subset.size() / 100;
     for (const uint32_t ef : {64, 64, 256, 1024, 4096, 6000}) {
-      const size_t missed = CountMissed(*index, subset, ef);
-      EXPECT_LE(missed, missed_before) << kind << " " << ef;
-      missed_before = std::min(missed, missed_before);
+      const size_t missed_count = CountMissed(*index, subset, ef);
+      EXPECT_LE(missed_count, missed_before) << kind << " " << ef;
+      missed_before = std::min(missed_count, missed_before);
     }
   }
 }
@@ -182,16 +183,16 @@ TEST(Reachability, NewDistantClustersStayConnected) {
   testing::PutAll(*index, old);
   LinkAll(*index);
   const Vectors centers = testing::ClusteredVectors(kGroups, 8, 2, kGroups, {40.0f});
-  Vectors news = testing::ClusteredVectors(6'000, 8, 3, 1, {0.2f});
+  Vectors new_vectors = testing::ClusteredVectors(6'000, 8, 3, 1, {0.2f});
   Random random(3);
-  for (size_t i = 0; i < news.size(); ++i) {
+  for (size_t i = 0; i < new_vectors.size(); ++i) {
     const std::vector<float>& center = centers[random.Below(kGroups)];
-    for (size_t d = 0; d < 8; ++d) news[i][d] += center[d];
-    ASSERT_TRUE(index->Put(news[i], kOld + i).ok());
+    for (size_t d = 0; d < 8; ++d) new_vectors[i][d] += center[d];
+    ASSERT_TRUE(index->Put(new_vectors[i], kOld + i).ok());
     if (i % 100 == 0) LinkAll(*index);
   }
   LinkAll(*index);
-  EXPECT_LE(CountMissed(*index, news, 100), news.size() / 1000);
+  EXPECT_LE(CountMissed(*index, new_vectors, 100), new_vectors.size() / 1000);
 }
 
 TEST(Reachability, FindsOutliersAfterDeletionsAndReload) {

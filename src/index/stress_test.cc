@@ -213,7 +213,7 @@ TEST(Stress, SnapshotPinsLiveSlots) {
   const TimePoint end = SystemClock().Now() + std::chrono::seconds(5);
   for (int round = 0; round < 100 * kScale && SystemClock().Now() < end; ++round) {
     const auto snapshot = index->TakeSnapshot();
-    const std::set<Slot> held(slots.begin(), slots.end());
+    const std::set<Slot> used_slots(slots.begin(), slots.end());
     for (size_t i = 0; i < kReplaced; ++i) {
       std::swap(slots[random.Below(slots.size())], slots.back());
       index->Delete(slots.back());
@@ -222,7 +222,7 @@ TEST(Stress, SnapshotPinsLiveSlots) {
     for (int i = 0; i < 200; ++i) std::this_thread::yield();
     for (size_t i = 0; i < kReplaced; ++i) {
       slots.push_back(index->Put(vectors[random.Below(vectors.size())], 1).value());
-      ASSERT_FALSE(held.contains(slots.back())) << "round " << round;
+      ASSERT_FALSE(used_slots.contains(slots.back())) << "round " << round;
     }
     LinkAll(*index);
   }
@@ -234,20 +234,20 @@ TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
   const auto index = MakeIndex({.dimension = kDimension, .m = 4, .ef_construction = 20});
   // Spans several slot groups. Most vectors are deleted before they are linked.
   const Vectors vectors = ClusteredVectors(2 * FreeSlots::kGroupSlots + 100, kDimension, 1);
-  const Vectors kept(vectors.begin(), vectors.begin() + 100);
-  const std::vector<Slot> places = testing::PutAll(*index, kept);
+  const Vectors stable_vectors(vectors.begin(), vectors.begin() + 100);
+  const std::vector<Slot> places = testing::PutAll(*index, stable_vectors);
   LinkAll(*index);
   ThreadGroup threads;
   threads.Add("link", [&] { index->LinkPending(64); });
   threads.Add("consolidate", [&] { index->Consolidate(); });
   threads.Add("search", [&] {
-    for (const auto& vector : kept) {
+    for (const auto& vector : stable_vectors) {
       ASSERT_EQ(SearchOrDie(*index, vector, {.exact = true})[0].distance, 0);
     }
   });
   std::vector<Slot> slots;
   for (int round = 0; round < 2 * kScale; ++round) {
-    for (size_t i = kept.size(); i < vectors.size(); ++i) {
+    for (size_t i = stable_vectors.size(); i < vectors.size(); ++i) {
       slots.push_back(index->Put(vectors[i], i).value());
       if (i % 1024 == 0) {
         ASSERT_EQ(index->GetVector(slots.back()).value(), vectors[i]);
@@ -255,7 +255,7 @@ TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
     }
     for (size_t i = 0; i < slots.size(); ++i) {
       if (i % 64 == 0) {
-        ASSERT_EQ(index->GetVector(slots[i]).value(), vectors[kept.size() + i]);
+        ASSERT_EQ(index->GetVector(slots[i]).value(), vectors[stable_vectors.size() + i]);
       }
       index->Delete(slots[i]);
     }
@@ -264,8 +264,8 @@ TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
   threads.Join();
   LinkAll(*index);
   ConsolidateAll(*index);
-  for (size_t i = 0; i < kept.size(); ++i) {
-    EXPECT_EQ(index->GetVector(places[i]).value(), kept[i]);
+  for (size_t i = 0; i < stable_vectors.size(); ++i) {
+    EXPECT_EQ(index->GetVector(places[i]).value(), stable_vectors[i]);
   }
 }
 

@@ -104,10 +104,11 @@ Status VectorStore::ReserveOnDisk(uint64_t count) {
     file_slabs_.push_back(std::move(slab));
   }
   FileSlab& first = *file_slabs_.front();
-  const size_t needed = std::min<size_t>(count * float_stride_, first.size_bytes());
+  const size_t required_bytes = std::min<size_t>(count * float_stride_, first.size_bytes());
   const size_t before = first.mapped_bytes();
-  if (needed <= before) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(first.Extend(std::max({needed, 2 * before, kFirstBytes}), disk_dir_));
+  if (required_bytes <= before) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(
+      first.Extend(std::max({required_bytes, 2 * before, kFirstBytes}), disk_dir_));
   mapped_bytes_.fetch_add(first.mapped_bytes() - before, std::memory_order_relaxed);
   return OkStatus();
 }

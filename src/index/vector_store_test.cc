@@ -156,7 +156,7 @@ TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
   VectorStore store(kWide, true, epochs);
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   std::atomic<uint64_t> visible{0};
-  std::atomic<uint64_t> wrong{0};
+  std::atomic<uint64_t> mismatch_count{0};
   const auto vector_of = [](uint64_t slot) {
     std::vector<float> vector = BytesOf(slot, kWide);
     if (slot % 1024 == 1000) vector[0] = 0.5f;
@@ -171,7 +171,7 @@ TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
         if (count == 0) continue;
         const uint64_t slot = random.Below(count);
         const EpochManager::Guard guard = epochs.Enter();
-        if (!SameBits(Stored(store, static_cast<Slot>(slot)), vector_of(slot))) ++wrong;
+        if (!SameBits(Stored(store, static_cast<Slot>(slot)), vector_of(slot))) ++mismatch_count;
       }
     });
   }
@@ -181,7 +181,7 @@ TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
     if (slot % 16 == 0) epochs.Collect();
   }
   for (std::thread& reader : readers) reader.join();
-  EXPECT_EQ(wrong.load(), 0u);
+  EXPECT_EQ(mismatch_count.load(), 0u);
 }
 
 // Distances do not depend on the storage format of the rows.

@@ -18,12 +18,12 @@ TEST(ClusterVersionTest, FeatureIsRejectedUntilItsVersion) {
 }
 
 TEST(ClusterVersionTest, NodesNeedOneCommonVersion) {
-  const VersionRange own{3, 5};
+  const VersionRange local_versions{3, 5};
   for (const VersionRange other : {VersionRange{1, 3}, {5, 9}, {4, 4}, {1, 9}}) {
-    EXPECT_TRUE(CheckOverlap("a", own, "b", other).ok()) << other.ToString();
+    EXPECT_TRUE(CheckOverlap("a", local_versions, "b", other).ok()) << other.ToString();
   }
   for (const VersionRange other : {VersionRange{1, 2}, {6, 6}}) {
-    EXPECT_EQ(ReasonOf(CheckOverlap("a", own, "b", other)), Reason::kIncompatibleFormat);
+    EXPECT_EQ(ReasonOf(CheckOverlap("a", local_versions, "b", other)), Reason::kIncompatibleFormat);
   }
 }
 

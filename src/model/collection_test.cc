@@ -67,9 +67,9 @@ TEST(CollectionTest, ErrorIdentifiesOutOfRangeField) {
 
 TEST(CollectionTest, MetricNamesRoundTrip) {
   for (const Metric metric : kMetrics) {
-    const auto named = MetricFromName(MetricName(metric));
-    ASSERT_TRUE(named.ok());
-    EXPECT_EQ(*named, metric);
+    const auto parsed = MetricFromName(MetricName(metric));
+    ASSERT_TRUE(parsed.ok());
+    EXPECT_EQ(*parsed, metric);
   }
   EXPECT_EQ(MetricFromName("l1").status().message(),
             "metric 'l1' is not one of l2, cosine, dot, manhattan");

@@ -18,10 +18,10 @@ void EncodePoint(const Point& point, internal::Point* out) {
     if (vector.name.empty()) {
       EncodeArray(vector.values, out->mutable_vector());
     } else {
-      internal::NamedVector* named = out->add_named_vectors();
-      named->set_name(vector.name);
-      EncodeArray(vector.values, named->mutable_values());
-      if (!vector.indices.empty()) EncodeArray(vector.indices, named->mutable_indices());
+      internal::NamedVector* named_vector = out->add_named_vectors();
+      named_vector->set_name(vector.name);
+      EncodeArray(vector.values, named_vector->mutable_values());
+      if (!vector.indices.empty()) EncodeArray(vector.indices, named_vector->mutable_indices());
     }
   }
   if (!point.payload.empty()) out->set_payload(point.payload);

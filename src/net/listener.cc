@@ -140,12 +140,12 @@ class Listener::State : public std::enable_shared_from_this<State> {
 StatusOr<std::unique_ptr<Listener>> Listener::Start(ListenerOptions options, EventLoop* loop,
                                                     OnAccept on_accept) {
   VECTRON_ASSIGN_OR_RETURN(const HostPort where, ParseHostPort(options.listen));
-  const auto cannot = [&](const std::string& cause) {
+  const auto listen_error = [&](const std::string& cause) {
     return MakeError(Reason::kUnavailable,
                      fmt::format("cannot listen on {}: {}", options.listen, cause));
   };
   const StatusOr<std::vector<std::string>> ips = LookUpHost(where.host);
-  if (!ips.ok()) return cannot(std::string(ips.status().message()));
+  if (!ips.ok()) return listen_error(std::string(ips.status().message()));
   uint16_t port = 0;
   ErrorCode error;
   std::vector<tcp::acceptor> acceptors;
@@ -154,7 +154,7 @@ StatusOr<std::unique_ptr<Listener>> Listener::Start(ListenerOptions options, Eve
     acceptors = ListenOnAll(*ips, loop, &port, &error);
     if (where.port != 0 || error != asio::error::address_in_use) break;
   }
-  if (acceptors.empty()) return cannot(error.message());
+  if (acceptors.empty()) return listen_error(error.message());
   auto state =
       std::make_shared<State>(std::move(options), loop, std::move(on_accept), std::move(acceptors));
   state->Start();

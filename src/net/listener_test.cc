@@ -76,10 +76,10 @@ TEST_F(ListenerTest, ListensOnIpv4Ipv6AndHostNames) {
       EXPECT_TRUE(Connect(PortOf(address))) << address;
     }
     // A second listener cannot bind the same port.
-    const auto taken = Listen({.listen = address});
-    EXPECT_EQ(ReasonOf(taken.status()), Reason::kUnavailable);
-    EXPECT_THAT(std::string(taken.status().message()), HasSubstr(address));
-    EXPECT_THAT(std::string(taken.status().message()), HasSubstr("in use"));
+    const auto duplicate = Listen({.listen = address});
+    EXPECT_EQ(ReasonOf(duplicate.status()), Reason::kUnavailable);
+    EXPECT_THAT(std::string(duplicate.status().message()), HasSubstr(address));
+    EXPECT_THAT(std::string(duplicate.status().message()), HasSubstr("in use"));
   }
 }
 

@@ -23,11 +23,11 @@ int ProtocolSlot() {
 // validated.
 int SelectProtocol(SSL* ssl, const unsigned char** selected, unsigned char* selected_bytes,
                    const unsigned char* offered, unsigned offered_bytes, void* /*argument*/) {
-  const std::string_view ours = static_cast<const char*>(SSL_get_ex_data(ssl, ProtocolSlot()));
+  const std::string_view supported = static_cast<const char*>(SSL_get_ex_data(ssl, ProtocolSlot()));
   for (unsigned at = 0; at < offered_bytes; at += 1 + offered[at]) {
     *selected = offered + at + 1;
     *selected_bytes = offered[at];
-    if (ours == std::string_view(reinterpret_cast<const char*>(*selected), *selected_bytes)) {
+    if (supported == std::string_view(reinterpret_cast<const char*>(*selected), *selected_bytes)) {
       return SSL_TLSEXT_ERR_OK;
     }
   }

@@ -142,10 +142,10 @@ StatusOr<AdminPlan> PlanChange(const cluster::MoveReplica& change, const Cluster
   VECTRON_ASSIGN_OR_RETURN(const Node* to, FindNode(view, change.to));
   const Replica* source = ReplicaOn(*group, change.from);
   const Replica* target = ReplicaOn(*group, change.to);
-  const bool is_gone = source == nullptr || source->is_leaving();
+  const bool is_source_removed = source == nullptr || source->is_leaving();
   // a retry; already applied
-  if (is_gone && target != nullptr && !target->is_leaving()) return AdminPlan{};
-  if (is_gone) {
+  if (is_source_removed && target != nullptr && !target->is_leaving()) return AdminPlan{};
+  if (is_source_removed) {
     return InvalidArgument(
         fmt::format("node {} has no replica of {}", change.from.value(), NameOf(*group)));
   }

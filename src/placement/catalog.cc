@@ -88,15 +88,15 @@ StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& c
         fmt::format("the node's data directory belongs to cluster {}, this is cluster {}",
                     command.cluster_id, catalog.cluster_id));
   }
-  const NodeInfo* known = nullptr;
+  const NodeInfo* existing = nullptr;
   for (const auto& [node, other] : catalog.nodes) {
-    if (info.store != StoreId() && other.store == info.store) known = &other;
+    if (info.store != StoreId() && other.store == info.store) existing = &other;
   }
-  if (known == nullptr && info.node == NodeId()) {
+  if (existing == nullptr && info.node == NodeId()) {
     if (info.store == StoreId()) return InvalidArgument("a new node needs a store id");
     return nullptr;
   }
-  if (known == nullptr) {
+  if (existing == nullptr) {
     const auto found = catalog.nodes.find(info.node);
     if (found == catalog.nodes.end()) {
       return InvalidArgument(
@@ -107,19 +107,19 @@ StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& c
       return InvalidArgument(
           fmt::format("the data directory does not belong to node {}", info.node.value()));
     }
-    known = &found->second;
+    existing = &found->second;
   }
-  if (info.node != NodeId() && info.node != known->node) {
+  if (info.node != NodeId() && info.node != existing->node) {
     return InvalidArgument(fmt::format("the data directory belongs to node {}, not to node {}",
-                                       known->node.value(), info.node.value()));
+                                       existing->node.value(), info.node.value()));
   }
-  if (known->state == NodeState::kRemoved) {
+  if (existing->state == NodeState::kRemoved) {
     return InvalidArgument(
         fmt::format("node {} was permanently removed from this cluster; start it with an empty "
                     "data directory to join as a new node",
-                    known->node.value()));
+                    existing->node.value()));
   }
-  return known;
+  return existing;
 }
 
 // Whether a data directory that reports `reported` is a stale copy of one that reported `seen`.
@@ -171,9 +171,9 @@ void RemovePermanently(NodeInfo* info, Catalog* catalog) {
 
 StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* catalog) {
   if (catalog->cluster_id.empty()) return NotInitialized();
-  VECTRON_ASSIGN_OR_RETURN(const NodeInfo* known, Identify(command, *catalog));
+  VECTRON_ASSIGN_OR_RETURN(const NodeInfo* existing, Identify(command, *catalog));
   NodeInfo info = command.info;
-  info.node = known == nullptr ? NodeId() : known->node;
+  info.node = existing == nullptr ? NodeId() : existing->node;
   VECTRON_RETURN_IF_ERROR(CheckGeneration(command, info.node, *catalog));
   VECTRON_RETURN_IF_ERROR(CheckSupports("this node", info.versions, catalog->cluster_version,
                                         Reason::kInvalidArgument));
@@ -182,17 +182,17 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
     displaced->addresses = {};
     if (command.remove_displaced) RemovePermanently(displaced, catalog);
   }
-  if (known == nullptr) {
+  if (existing == nullptr) {
     info.node = catalog->next_node;
     info.state = NodeState::kUp;
     catalog->next_node = NodeId(info.node.value() + 1);
   } else {
-    info.state = known->state;
-    if (info.store == StoreId()) info.store = known->store;
+    info.state = existing->state;
+    if (info.store == StoreId()) info.store = existing->store;
   }
   if (command.generation.number > 0) catalog->generations[info.node] = command.generation;
   // A node that re-registers with unchanged information does not need a new map version.
-  if (known == nullptr || displaced != nullptr || info != *known) {
+  if (existing == nullptr || displaced != nullptr || info != *existing) {
     catalog->nodes[info.node] = info;
     RaiseClusterVersion(catalog);
     ++catalog->map_version;
@@ -531,11 +531,12 @@ bool Change(const ReplicaChange& change, Catalog* catalog) {
   if (change.add.empty() && change.remove.empty() && change.keep.empty()) return false;
   std::vector<ShardReplica> replicas = *group.replicas;
   // Returns false if the replica does not exist or is already in that state.
-  const auto set_leaving = [&](ReplicaId id, bool leaves) {
+  const auto set_leaving = [&](ReplicaId id, bool is_leaving) {
     const auto found = std::find_if(replicas.begin(), replicas.end(),
                                     [&](const auto& r) { return r.replica == id; });
-    if (found == replicas.end() || (found->state == ReplicaState::kLeaving) == leaves) return false;
-    found->state = leaves ? ReplicaState::kLeaving : ReplicaState::kMember;
+    if (found == replicas.end() || (found->state == ReplicaState::kLeaving) == is_leaving)
+      return false;
+    found->state = is_leaving ? ReplicaState::kLeaving : ReplicaState::kMember;
     return true;
   };
   for (const ReplicaId id : change.remove) {
@@ -747,12 +748,12 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
   Catalog changed = *catalog;
   VECTRON_ASSIGN_OR_RETURN(const CommandResult result, ApplyBody(command, &changed));
   const FenceScopes scopes = RequiredFences(*catalog, changed);
-  VECTRON_ASSIGN_OR_RETURN(const FenceVersions needed, RaisedFences(scopes, *catalog));
-  if (needed != *command.enforced_fences) {
+  VECTRON_ASSIGN_OR_RETURN(const FenceVersions required_fences, RaisedFences(scopes, *catalog));
+  if (required_fences != *command.enforced_fences) {
     return MakeError(Reason::kStaleEpoch,
                      "the fences required by the change are no longer the enforced ones");
   }
-  ClearMarks(needed, &changed);
+  ClearMarks(required_fences, &changed);
   for (const auto& [name, scope] : scopes) {
     // Gateways without placement may use a map that is marked for settings, so fence that map too.
     if (!ScopeIncludes(scope, FenceScope::kSettings)) continue;

@@ -124,16 +124,16 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
       return {time, SetPayloadIndex{name, "f" + std::to_string(random->Below(3)), index}};
     }
     case 8: {
-      const auto known = catalog.collections.find(name);
-      if (known == catalog.collections.end()) return {time, RecoverShard{ShardId(99), 1, {}}};
-      const cluster::ShardInfo& shard = known->second.shards[0];
+      const auto it = catalog.collections.find(name);
+      if (it == catalog.collections.end()) return {time, RecoverShard{ShardId(99), 1, {}}};
+      const cluster::ShardInfo& shard = it->second.shards[0];
       return {time, RecoverShard{shard.id, shard.epoch.conf_version - random->Below(2),
                                  shard.replicas.back().replica}};
     }
     case 9: {
-      const auto known = catalog.collections.find(name);
-      if (known == catalog.collections.end()) return {time, ChangeSettings{}};
-      const cluster::CollectionSettings from{known->second.config, known->second.attributes};
+      const auto it = catalog.collections.find(name);
+      if (it == catalog.collections.end()) return {time, ChangeSettings{}};
+      const cluster::CollectionSettings from{it->second.config, it->second.attributes};
       ChangeSettings change{from, from};
       change.to.config.vectors[0].hnsw.ef_search = 1 + static_cast<uint32_t>(random->Below(9));
       change.to.attributes.metadata = random->Below(2) == 0 ? "" : R"({"a":null})";
@@ -153,15 +153,15 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
 void CheckInvariants(const Catalog& catalog) {
   std::set<ReplicaId> seen;
   const auto check = [&](const std::vector<cluster::ShardReplica>& replicas) {
-    size_t staying = 0;
+    size_t staying_count = 0;
     std::set<NodeId> nodes;
     for (const cluster::ShardReplica& replica : replicas) {
       ASSERT_TRUE(catalog.nodes.contains(replica.node));
       ASSERT_TRUE(nodes.insert(replica.node).second) << "two replicas on a node";
       ASSERT_TRUE(seen.insert(replica.replica).second);
-      staying += replica.state == cluster::ReplicaState::kLeaving ? 0 : 1;
+      staying_count += replica.state == cluster::ReplicaState::kLeaving ? 0 : 1;
     }
-    ASSERT_GE(staying, 1u);
+    ASSERT_GE(staying_count, 1u);
   };
   if (catalog.cluster_id.empty()) return;
   check(catalog.placement.replicas);

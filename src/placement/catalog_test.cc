@@ -115,31 +115,32 @@ TEST(CatalogTest, LegacyNodeAdoptsReportedStoreId) {
 
 TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
   Catalog catalog = ClusterOf(2);
-  const auto with = [](uint64_t number, uint64_t mark, uint64_t previous_mark) {
+  const auto registration = [](uint64_t number, uint64_t mark, uint64_t previous_mark) {
     RegisterNode command = Registration(2);
     command.generation = {number, mark, previous_mark};
     return Command{1, command};
   };
   const uint64_t map_version = catalog.map_version;
-  Must(with(1, 10, 0), &catalog);
-  Must(with(1, 10, 0), &catalog);  // a retry after a lost response
-  Must(with(2, 20, 10), &catalog);
-  Must(with(3, 30, 20), &catalog);
+  Must(registration(1, 10, 0), &catalog);
+  Must(registration(1, 10, 0), &catalog);  // a retry after a lost response
+  Must(registration(2, 20, 10), &catalog);
+  Must(registration(3, 30, 20), &catalog);
   EXPECT_EQ(catalog.map_version, map_version) << "generations are not part of the map";
 
-  EXPECT_EQ(ReasonFor(with(1, 10, 0), &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(with(2, 20, 10), &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(with(3, 31, 20), &catalog), Reason::kInvalidArgument)
+  EXPECT_EQ(ReasonFor(registration(1, 10, 0), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonFor(registration(2, 20, 10), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonFor(registration(3, 31, 20), &catalog), Reason::kInvalidArgument)
       << "a copy of generation 2 that was started";
-  EXPECT_EQ(ReasonFor(with(4, 41, 31), &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(with(0, 0, 0), &catalog), Reason::kInvalidArgument)
+  EXPECT_EQ(ReasonFor(registration(4, 41, 31), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonFor(registration(0, 0, 0), &catalog), Reason::kInvalidArgument)
       << "a copy that predates generations";
-  EXPECT_NE(MessageFor(with(1, 10, 0), &catalog).find("older copy of the data directory of node 2"),
+  EXPECT_NE(MessageFor(registration(1, 10, 0), &catalog)
+                .find("older copy of the data directory of node 2"),
             std::string::npos);
 
   // Placement was restored from a backup, but the node was not.
-  Must(with(9, 90, 80), &catalog);
-  EXPECT_EQ(ReasonFor(with(4, 40, 30), &catalog), Reason::kInvalidArgument);
+  Must(registration(9, 90, 80), &catalog);
+  EXPECT_EQ(ReasonFor(registration(4, 40, 30), &catalog), Reason::kInvalidArgument);
 }
 
 TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
@@ -157,9 +158,9 @@ TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
       MessageFor({1, Registration(2)}, &catalog).find("was permanently removed from this cluster"),
       std::string::npos);
   // Here the old node's data is needed, so it may return at another address.
-  RegisterNode newcomer = Registration(4, "h:1");
-  newcomer.displaced_node = NodeId(3);
-  EXPECT_EQ(Must({1, newcomer}, &catalog).id, 4u);
+  RegisterNode new_node = Registration(4, "h:1");
+  new_node.displaced_node = NodeId(3);
+  EXPECT_EQ(Must({1, new_node}, &catalog).id, 4u);
   EXPECT_EQ(catalog.nodes.at(NodeId(3)).addresses.internal, "");
   EXPECT_EQ(Must({1, Registration(3, "h:2")}, &catalog).id, 3u);
 }
@@ -196,10 +197,10 @@ TEST(CatalogTest, CreationCoversTheHashSpaceAndNeverReusesIds) {
   EXPECT_EQ(Must({1, DropCollection{"a"}}, &catalog).id, first.id);
   EXPECT_EQ(Must({1, DropCollection{"a"}}, &catalog).id, 0u);
   Must({1, create}, &catalog);
-  const cluster::CollectionInfo again = catalog.collections.at("a");
-  EXPECT_GT(again.id, info.id);
-  EXPECT_GT(again.shards[0].id, info.shards[2].id);
-  EXPECT_GT(again.shards[0].replicas[0].replica, info.shards[2].replicas[0].replica);
+  const cluster::CollectionInfo recreated = catalog.collections.at("a");
+  EXPECT_GT(recreated.id, info.id);
+  EXPECT_GT(recreated.shards[0].id, info.shards[2].id);
+  EXPECT_GT(recreated.shards[0].replicas[0].replica, info.shards[2].replicas[0].replica);
 }
 
 TEST(CatalogTest, CreationErrors) {
@@ -313,26 +314,26 @@ TEST(CatalogTest, AliasChangesAreAtomic) {
   Must({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
   Must({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
   using Aliases = std::vector<std::string>;
-  const Aliases& of_a = catalog.collections.at("a").aliases;
-  const Aliases& of_b = catalog.collections.at("b").aliases;
+  const Aliases& aliases_a = catalog.collections.at("a").aliases;
+  const Aliases& aliases_b = catalog.collections.at("b").aliases;
   uint64_t version = catalog.map_version;
   const auto change = [&](std::vector<cluster::AliasChange> changes) {
     return Command{1, ChangeAliases{std::move(changes)}};
   };
   EXPECT_EQ(Must(change({{"live", "a"}, {"all", "a"}}), &catalog).map_version, version + 1);
-  EXPECT_EQ(of_a, (Aliases{"all", "live"}));
+  EXPECT_EQ(aliases_a, (Aliases{"all", "live"}));
   // A no-op does not need a new map version.
   EXPECT_EQ(Must(change({{"live", "a"}, {"none", ""}}), &catalog).map_version, version + 1);
   Must(change({{"live", "b"}, {"every", "", "all"}}), &catalog);
-  EXPECT_EQ(of_a, Aliases{"every"});
-  EXPECT_EQ(of_b, Aliases{"live"});
+  EXPECT_EQ(aliases_a, Aliases{"every"});
+  EXPECT_EQ(aliases_b, Aliases{"live"});
 
   version = catalog.map_version;
   EXPECT_EQ(ReasonFor(change({{"live", "a"}, {"x", "c"}}), &catalog), Reason::kCollectionNotFound);
   EXPECT_EQ(ReasonFor(change({{"live", "a"}, {"b", "a"}}), &catalog), Reason::kCollectionExists);
   EXPECT_EQ(ReasonFor(change({{"live", ""}, {"x", "", "y"}}), &catalog), Reason::kInvalidArgument);
   EXPECT_EQ(catalog.map_version, version);
-  EXPECT_EQ(of_b, Aliases{"live"});
+  EXPECT_EQ(aliases_b, Aliases{"live"});
   EXPECT_EQ(ReasonFor({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog),
             Reason::kInvalidArgument);
   Must({1, DropCollection{"b"}}, &catalog);

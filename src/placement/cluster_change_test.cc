@@ -89,9 +89,9 @@ class ClusterChangeTest : public testing::PlacementFixture {
   }
   static void Pause(Duration duration) {
     Mutex mutex;
-    CondVar never;
+    CondVar never_notified;
     MutexLock lock(mutex);
-    never.WaitFor(mutex, duration);
+    never_notified.WaitFor(mutex, duration);
   }
   // The nodes of the first shard of `a`; empty while its membership is changing.
   std::vector<NodeId> Members() {
@@ -197,8 +197,8 @@ TEST_F(ClusterChangeTest, DrainedWorkerIsEmptiedAndRemoved) {
   const auto removed = Change(cluster::RemoveNode{victim});
   ASSERT_TRUE(removed.ok()) << removed.status();
   EXPECT_GE(Map()->version, *removed);
-  const auto beat = Heartbeat({victim, 0, {}});
-  EXPECT_NE(beat.status().message().find("was permanently removed"), absl::string_view::npos);
+  const auto heartbeat = Heartbeat({victim, 0, {}});
+  EXPECT_NE(heartbeat.status().message().find("was permanently removed"), absl::string_view::npos);
 }
 
 TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {

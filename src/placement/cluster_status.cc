@@ -16,16 +16,17 @@ cluster::ClusterStatus::Replica DescribeReplica(const ClusterView::Group& group,
   cluster::ClusterStatus::Replica out;
   out.info = replica.info;
   out.live = replica.live;
-  const bool leads = group.leader.has_value() && &replica == &group.replicas[group.leader->replica];
-  if (leads) out.applied = group.leader->applied;
+  const bool is_leader =
+      group.leader.has_value() && &replica == &group.replicas[group.leader->replica];
+  if (is_leader) out.applied = group.leader->applied;
   if (replica.report == nullptr) return out;
   out.applied = replica.report->stats.applied;
   out.store_bytes = replica.report->stats.store_bytes;
   out.point_count = replica.report->stats.point_count;
   out.failure = replica.report->failure;
   if (group.leader.has_value()) {
-    const uint64_t ahead = group.leader->applied.value();
-    out.lag = ahead - std::min(ahead, out.applied.value());
+    const uint64_t leader_applied = group.leader->applied.value();
+    out.lag = leader_applied - std::min(leader_applied, out.applied.value());
   }
   return out;
 }
@@ -96,9 +97,9 @@ cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan
     cluster::ClusterStatus::Node& out = status.nodes.emplace_back();
     out.info = *node.info;
     out.alive = node.alive;
-    if (const auto heard = liveness.LastHeard(node.info->node)) {
+    if (const auto last_heard = liveness.LastHeard(node.info->node)) {
       out.last_heartbeat_ms_ago =
-          std::chrono::duration_cast<std::chrono::milliseconds>(now - *heard).count();
+          std::chrono::duration_cast<std::chrono::milliseconds>(now - *last_heard).count();
     }
     out.replicas = liveness.Replicas(node.info->node);
   }

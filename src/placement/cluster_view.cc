@@ -121,9 +121,9 @@ void ClusterView::AddShard(const cluster::CollectionInfo& collection,
         node.dead || (failed && liveness.FailedFor(shard.id, info, now) >= options.failed_after);
     if (!replica.is_leaving()) ++node.replica_count;
     if (info.state == cluster::ReplicaState::kJoining) ++node.joining_count;
-    const bool leads = replica.live && replica.report != nullptr && replica.report->is_leader;
+    const bool is_leader = replica.live && replica.report != nullptr && replica.report->is_leader;
     // If two replicas claim leadership, the one with the lower term is stale.
-    if (leads && (!group.leader.has_value() || group.leader->term < replica.report->term)) {
+    if (is_leader && (!group.leader.has_value() || group.leader->term < replica.report->term)) {
       group.leader = Leader{group.replicas.size() - 1, replica.report->term,
                             replica.report->conf_version, replica.report->stats.applied};
     }

@@ -152,14 +152,14 @@ TEST_F(CollectionPlanTest, RandomPlacementsSatisfyInvariants) {
       }
     }
     if (zone_count > 0) continue;
-    size_t most = 0;
-    size_t least = SIZE_MAX;
+    size_t max_count = 0;
+    size_t min_count = SIZE_MAX;
     for (const auto& [node, info] : catalog_.nodes) {
       if (dead_.contains(node)) continue;
-      most = std::max(most, load[node]);
-      least = std::min(least, load[node]);
+      max_count = std::max(max_count, load[node]);
+      min_count = std::min(min_count, load[node]);
     }
-    ASSERT_LE(most - least, 1u) << "seed " << seed;
+    ASSERT_LE(max_count - min_count, 1u) << "seed " << seed;
   }
 }
 

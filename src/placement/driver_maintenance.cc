@@ -158,8 +158,8 @@ void Driver::CatchUp(Term term) {
     if (!catalog.ok()) return;  // maintenance retries
     {
       MutexLock lock(self->mutex_);
-      const bool still = self->leadership_.has_value() && self->leadership_->term == term;
-      if (still) self->leadership_->has_caught_up = true;
+      const bool is_same_term = self->leadership_.has_value() && self->leadership_->term == term;
+      if (is_same_term) self->leadership_->has_caught_up = true;
     }
     self->WakeScheduler();
   });
@@ -251,9 +251,10 @@ void Driver::RunScheduler() {
     updating_ = false;
     return;
   }
-  client_->Change(WithTimestamp(std::move(update)), Now() + kUpdateTimeout,
-                  [self = shared_from_this(), known = catalog->map_version](
-                      const StatusOr<CommandResult>& result) { self->OnUpdated(known, result); });
+  client_->Change(
+      WithTimestamp(std::move(update)), Now() + kUpdateTimeout,
+      [self = shared_from_this(), map_version = catalog->map_version](
+          const StatusOr<CommandResult>& result) { self->OnUpdated(map_version, result); });
 }
 
 void Driver::OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& result) {
@@ -297,9 +298,9 @@ void Driver::AbortAbandonedChanges() {
 void Driver::UpdateShardGauges(const ClusterView& view, const Plan& plan, Duration lag) {
   size_t leaderless = 0;
   size_t missing = 0;
-  size_t changing = plan.update.changes.size();
+  size_t change_count = plan.update.changes.size();
   for (const ClusterView::Group& group : view.groups()) {
-    changing += group.is_changing() ? 1 : 0;
+    change_count += group.is_changing() ? 1 : 0;
     if (group.is_placement()) continue;
     leaderless += group.leader.has_value() ? 0 : 1;
     missing += group.size - std::min<size_t>(group.size, group.live_voter_count());
@@ -307,7 +308,7 @@ void Driver::UpdateShardGauges(const ClusterView& view, const Plan& plan, Durati
   gauges_.shards_leaderless.Set(static_cast<double>(leaderless));
   gauges_.replicas_missing.Set(static_cast<double>(missing));
   gauges_.lag_seconds.Set(std::chrono::duration<double>(lag).count());
-  gauges_.changes.Set(static_cast<double>(changing));
+  gauges_.changes.Set(static_cast<double>(change_count));
 }
 
 void Driver::UpdateGauges(bool is_leader) {

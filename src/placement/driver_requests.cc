@@ -47,14 +47,14 @@ uint32_t DefaultReplicationFactor(const Catalog& catalog) {
 // Whether most workers that are presumed alive have sent a heartbeat. One that has not may have
 // failed together with the previous leader.
 bool HasHeardFromMostWorkers(const ClusterView& view) {
-  size_t heard = 0;
+  size_t heard_count = 0;
   size_t alive = 0;
   for (const ClusterView::Node& node : view.nodes()) {
     if (!node.AcceptsReplicas(/*for_placement=*/false)) continue;
     ++alive;
-    heard += node.heard ? 1 : 0;
+    heard_count += node.heard ? 1 : 0;
   }
-  return 2 * heard > alive || alive == 0;
+  return 2 * heard_count > alive || alive == 0;
 }
 
 // Returns the other node that has the request's internal address, or null.

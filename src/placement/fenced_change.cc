@@ -35,9 +35,9 @@ void FencedChange::Start(const Catalog& catalog) {
   if (RaisedFences(scopes, catalog).ok()) return AwaitFences(std::move(scopes));
   environment_.client->Change(
       {command_.time_ms, RaiseFences{scopes}}, deadline_,
-      [self = shared_from_this(), scopes](const StatusOr<CommandResult>& raised) {
-        if (raised.ok()) return self->AwaitFences(scopes);
-        if (!IsOutcomeUnknown(raised.status())) return self->respond_(raised.status());
+      [self = shared_from_this(), scopes](const StatusOr<CommandResult>& fence_result) {
+        if (fence_result.ok()) return self->AwaitFences(scopes);
+        if (!IsOutcomeUnknown(fence_result.status())) return self->respond_(fence_result.status());
         // Only the fence is in doubt; the command was never proposed.
         self->respond_(MakeError(Reason::kUnavailable, "placement could not prepare the change"));
       });

@@ -23,9 +23,9 @@ FenceScopes RequiredFences(const Catalog& before, const Catalog& after) {
   FenceScopes scopes;
   for (const auto& [name, info] : before.collections) {
     if (IsStagingName(name)) continue;  // No client uses it.
-    const auto kept = after.collections.find(name);
-    const bool is_gone = kept == after.collections.end() || kept->second.id != info.id;
-    const FenceScope scope = is_gone ? FenceScope::kAll : ScopeOfChange(info, kept->second);
+    const auto successor = after.collections.find(name);
+    const bool is_gone = successor == after.collections.end() || successor->second.id != info.id;
+    const FenceScope scope = is_gone ? FenceScope::kAll : ScopeOfChange(info, successor->second);
     if (scope != FenceScope::kNone) scopes[name] = scope;
   }
   return scopes;

@@ -38,7 +38,7 @@ class FencingTest : public ::testing::Test {
     return *RaisedFences(scopes, catalog_);
   }
 
-  const FenceScopes all_ = {{"blue", FenceScope::kAll}};
+  const FenceScopes all_scopes_ = {{"blue", FenceScope::kAll}};
   const FenceScopes aliases_ = {{"blue", FenceScope::kAliases}};
   const FenceScopes settings_ = {{"blue", FenceScope::kSettings}};
   Catalog catalog_ = testing::ClusterOf(1);
@@ -46,7 +46,7 @@ class FencingTest : public ::testing::Test {
 
 TEST_F(FencingTest, OnlyChangesThatInvalidateCachesNeedFences) {
   const CollectionConfig& config = catalog_.collections.at("blue").config;
-  EXPECT_EQ(Needs(DropCollection{"blue"}), all_);
+  EXPECT_EQ(Needs(DropCollection{"blue"}), all_scopes_);
   EXPECT_EQ(Needs(SetPayloadIndex{"blue", "f", PayloadIndex{}}), settings_);
   EXPECT_EQ(Needs(ChangeSettings{{config}, {config, {"", R"({"enabled":true})"}}}), settings_);
   EXPECT_EQ(Needs(PointAliasAt("green")), aliases_);
@@ -93,10 +93,10 @@ TEST_F(FencingTest, ShardWithoutAQuorumOfFreeDisksIsFencedByItsWorkers) {
 }
 
 TEST_F(FencingTest, LateCommandsOfAnAbortedChangeHaveNoEffect) {
-  const FenceVersions aborted = Raise(all_);
+  const FenceVersions aborted = Raise(all_scopes_);
   ASSERT_EQ(Commit(AbortChanges{aborted}), OkStatus());
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, aborted)), Reason::kStaleEpoch);
-  const FenceVersions current = Raise(all_);
+  const FenceVersions current = Raise(all_scopes_);
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, aborted)), Reason::kStaleEpoch);
   ASSERT_EQ(Commit(AbortChanges{aborted}), OkStatus());
   EXPECT_EQ(Commit(DropCollection{"blue"}, current), OkStatus());
@@ -113,8 +113,8 @@ TEST_F(FencingTest, PublishingARestoreFencesOnlyTheCollectionThatItReplaces) {
   EXPECT_EQ(ReasonOf(Commit(publish)), Reason::kCollectionExists);
 
   publish.replace = true;
-  ASSERT_EQ(Needs(publish), all_);
-  ASSERT_EQ(Commit(publish, Raise(all_)), OkStatus());
+  ASSERT_EQ(Needs(publish), all_scopes_);
+  ASSERT_EQ(Commit(publish, Raise(all_scopes_)), OkStatus());
   EXPECT_FALSE(catalog_.collections.contains(staging));
   EXPECT_EQ(catalog_.collections.at("blue").id, id);
   EXPECT_EQ(catalog_.collections.at("blue").aliases, (std::vector<std::string>{"live", "new"}));

@@ -24,9 +24,9 @@ Status OutcomeUnknown(std::string_view reason) {
 // a nearly full disk.
 DiskSpaceUse SpaceUseOf(const Command& command) {
   const auto* set_index = std::get_if<SetPayloadIndex>(&command.body);
-  const bool adds = std::holds_alternative<CreateCollection>(command.body) ||
-                    (set_index != nullptr && set_index->index.has_value());
-  return adds ? DiskSpaceUse::kGrowth : DiskSpaceUse::kEssential;
+  const bool adds_data = std::holds_alternative<CreateCollection>(command.body) ||
+                         (set_index != nullptr && set_index->index.has_value());
+  return adds_data ? DiskSpaceUse::kGrowth : DiskSpaceUse::kEssential;
 }
 
 }  // namespace

@@ -45,8 +45,8 @@ void Liveness::OnRegister(NodeId node, TimePoint now) {
 
 bool Liveness::OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint now) {
   bool has_updates = !IsAlive(request.node, now);
-  const auto [known, is_first] = entries_.try_emplace(request.node);
-  Entry& entry = known->second;
+  const auto [it, is_first] = entries_.try_emplace(request.node);
+  Entry& entry = it->second;
   if (is_first || has_updates) entry.since = now;
   entry.heard = now;
   entry.has_resource_alarm = request.has_resource_alarm;

@@ -18,8 +18,8 @@ bool NodeSelector::CanHost(const ClusterView::Group& group, size_t node) const {
   if (!entry.IsEligible(group.is_placement())) return false;
   if (limits_.only_heard && (!entry.alive || entry.has_resource_alarm)) return false;
   if (!group.is_placement() && replica_counts_[node] >= limits_.replicas_max) return false;
-  const auto is_there = [&](const ClusterView::Replica& replica) { return replica.node == node; };
-  if (std::any_of(group.replicas.begin(), group.replicas.end(), is_there)) return false;
+  const auto is_on_node = [&](const ClusterView::Replica& replica) { return replica.node == node; };
+  if (std::any_of(group.replicas.begin(), group.replicas.end(), is_on_node)) return false;
   // The node's previous replica of the group must be deleted first.
   const std::set<cluster::Tombstone>& tombstones = view_->catalog().tombstones;
   auto it = tombstones.lower_bound({group.group, ReplicaId(), NodeId()});
@@ -33,8 +33,8 @@ bool NodeSelector::CanHostNow(const ClusterView::Group& group, size_t node) cons
   // The placement group's state is small, so it is exempt from the joining limit.
   const bool has_join_capacity =
       group.is_placement() || joining_counts_[node] < limits_.joining_max;
-  const bool is_there = view_->nodes()[node].heard || !limits_.only_heard;
-  return has_join_capacity && is_there && CanHost(group, node);
+  const bool is_available = view_->nodes()[node].heard || !limits_.only_heard;
+  return has_join_capacity && is_available && CanHost(group, node);
 }
 
 size_t NodeSelector::CountAvailableNow(const ClusterView::Group& group) const {

@@ -71,10 +71,10 @@ std::optional<StatusOr<uint64_t>> TransferOutcome(ShardId shard, NodeId node, bo
                                                   const Catalog& catalog,
                                                   const Liveness& liveness) {
   const std::vector<cluster::ReplicaReport>& reports = liveness.Replicas(node);
-  const bool leads = std::any_of(reports.begin(), reports.end(), [&](const auto& report) {
+  const bool is_leader = std::any_of(reports.begin(), reports.end(), [&](const auto& report) {
     return report.shard == shard && report.is_leader;
   });
-  if (leads) return catalog.map_version;
+  if (is_leader) return catalog.map_version;
   if (!expired) return std::nullopt;
   return MakeError(
       Reason::kUnavailable,

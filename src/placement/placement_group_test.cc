@@ -50,9 +50,9 @@ class PlacementGroupTest : public ::testing::Test {
 
   static void Pause(Duration duration) {
     Mutex mutex;
-    CondVar never;
+    CondVar never_notified;
     MutexLock lock(mutex);
-    never.WaitFor(mutex, duration);
+    never_notified.WaitFor(mutex, duration);
   }
   template <typename Condition>
   static bool WaitUntil(const Condition& condition, Duration limit = seconds(60)) {
@@ -170,12 +170,12 @@ class PlacementGroupTest : public ::testing::Test {
             const auto leader_of =
                 std::find_if(shard.replicas.begin(), shard.replicas.end(),
                              [&](const auto& other) { return processes_.contains(other.node); });
-            const bool leads = replica == *leader_of;
+            const bool is_leader = replica == *leader_of;
             request.replicas.push_back({.shard = shard.id,
                                         .replica = replica.replica,
-                                        .is_leader = leads,
+                                        .is_leader = is_leader,
                                         .term = Term(1),
-                                        .conf_version = leads ? shard.epoch.conf_version : 0,
+                                        .conf_version = is_leader ? shard.epoch.conf_version : 0,
                                         .stats = {}});
           }
         }
@@ -312,10 +312,10 @@ TEST_F(PlacementGroupTest, FollowersServeMapAndRedirectOtherCalls) {
     At(follower).ChangeCluster(cluster::DrainNode{leader}, DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(drained.status()), leader);
-  const auto beat = SyncCall<cluster::HeartbeatResponse>([&](auto done) {
+  const auto heartbeat = SyncCall<cluster::HeartbeatResponse>([&](auto done) {
     At(follower).Heartbeat({follower, 0, {}}, std::move(done));
   });
-  EXPECT_EQ(LeaderHint(beat.status()), leader);
+  EXPECT_EQ(LeaderHint(heartbeat.status()), leader);
   const auto registered = SyncCall<cluster::RegisterResponse>([&](auto done) {
     At(follower).Register({.store = StoreId(9)}, DeadlineIn(seconds(5)), std::move(done));
   });

@@ -29,9 +29,9 @@ class SlowHost : public FakeHost {
     auto status = FakeHost::GetStatus(group);
     MutexLock lock(mutex_);
     if (!std::exchange(hold_next_, false)) return status;
-    holding_ = true;
+    is_blocked_ = true;
     changed_.NotifyAll();
-    while (holding_) changed_.Wait(mutex_);
+    while (is_blocked_) changed_.Wait(mutex_);
     return status;
   }
 
@@ -39,11 +39,11 @@ class SlowHost : public FakeHost {
   void HoldNextResponse() {
     MutexLock lock(mutex_);
     hold_next_ = true;
-    while (!holding_) changed_.Wait(mutex_);
+    while (!is_blocked_) changed_.Wait(mutex_);
   }
   void Release() {
     MutexLock lock(mutex_);
-    holding_ = false;
+    is_blocked_ = false;
     changed_.NotifyAll();
   }
 
@@ -51,7 +51,7 @@ class SlowHost : public FakeHost {
   mutable Mutex mutex_;
   mutable CondVar changed_;
   mutable bool hold_next_ ABSL_GUARDED_BY(mutex_) = false;
-  mutable bool holding_ ABSL_GUARDED_BY(mutex_) = false;
+  mutable bool is_blocked_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 class PlacementTest : public testing::PlacementFixture {
@@ -425,9 +425,9 @@ TEST_F(PlacementTest, ReadsWorkWithoutTheFastPath) {
 TEST_F(PlacementTest, WatchersSeeEveryChangeAndAreBounded) {
   ASSERT_TRUE(Register(RequestOf(1)).ok());
   const uint64_t version = Map()->version;
-  const auto watch = [&](uint64_t known, Duration timeout) {
+  const auto watch = [&](uint64_t known_version, Duration timeout) {
     return SyncCall<cluster::ClusterMapPtr>(
-        [&](auto done) { placement_->WatchMap(known, In(timeout), std::move(done)); });
+        [&](auto done) { placement_->WatchMap(known_version, In(timeout), std::move(done)); });
   };
   EXPECT_EQ((*watch(0, seconds(10)))->version, version);
   // At the deadline, the watcher gets the current map.
@@ -440,11 +440,11 @@ TEST_F(PlacementTest, WatchersSeeEveryChangeAndAreBounded) {
   options_.watcher_count_max = 2;
   Crash();
   StartProcess();
-  const uint64_t known = Map()->version;
+  const uint64_t known_version = Map()->version;
   std::vector<std::shared_ptr<std::promise<Status>>> watchers;
   for (int i = 0; i < 3; ++i) {
     auto promise = watchers.emplace_back(std::make_shared<std::promise<Status>>());
-    placement_->WatchMap(known, In(seconds(10)),
+    placement_->WatchMap(known_version, In(seconds(10)),
                          [promise](const auto& map) { promise->set_value(map.status()); });
   }
   EXPECT_EQ(ReasonOf(watchers[2]->get_future().get()), Reason::kOverloaded);
@@ -498,9 +498,9 @@ TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
     ASSERT_TRUE(status.ok()) << status.status();
     EXPECT_EQ(status->nodes[0].replicas.size(), 3u);
     Mutex mutex;
-    CondVar never;
+    CondVar never_notified;
     MutexLock lock(mutex);
-    never.WaitFor(mutex, milliseconds(20));
+    never_notified.WaitFor(mutex, milliseconds(20));
   }
 }
 

@@ -15,8 +15,10 @@ namespace {
 using Group = ClusterView::Group;
 using Replica = ClusterView::Replica;
 
-// Whether the counts differ enough to justify moving one item from `more` to `less`.
-bool IsUneven(size_t more, size_t less) { return more >= less + 2 + less / 10; }
+// Whether the counts differ enough to justify moving one item from `high_count` to `low_count`.
+bool IsUneven(size_t high_count, size_t low_count) {
+  return high_count >= low_count + 2 + low_count / 10;
+}
 
 // Whether the leader's disk is full or hung while a quorum of the group has healthy disks.
 bool ShouldLeaveDisk(const ClusterView& view, const Group& group) {
@@ -154,12 +156,13 @@ class Planner {
     const size_t count = group.replicas.size();
     if (count > group.size) return Shrink(group);
     if (count == group.size) return;
-    const size_t possible = count + selector_.CountCandidates(group);
-    const size_t target = AchievableSize(group.size, possible);
+    const size_t available_count = count + selector_.CountCandidates(group);
+    const size_t target = AchievableSize(group.size, available_count);
     if (target < group.size && !group.is_placement()) {
-      ReportBlocked(group, fmt::format("has {} of {} replicas: {} more {} needed", count,
-                                       group.size, group.size - possible,
-                                       group.size - possible == 1 ? "worker is" : "workers are"));
+      ReportBlocked(group,
+                    fmt::format("has {} of {} replicas: {} more {} needed", count, group.size,
+                                group.size - available_count,
+                                group.size - available_count == 1 ? "worker is" : "workers are"));
     }
     if (target <= count || count + selector_.CountAvailableNow(group) < target) return;
     Change change(group);
@@ -176,11 +179,11 @@ class Planner {
     while (change.target_nodes.size() > group.size) {
       const auto cost = [&](const Replica* replica) {
         const ClusterView::Node& node = view_.nodes()[replica->node];
-        const bool leads = replica == &group.replicas[group.leader->replica];
+        const bool is_leader = replica == &group.replicas[group.leader->replica];
         return std::tuple(!replica->live, node.has_resource_alarm,
                           node.info->state != cluster::NodeState::kUp,
                           selector_.SharedLabels(replica->node, change.target_nodes),
-                          selector_.replica_count(replica->node), !leads);
+                          selector_.replica_count(replica->node), !is_leader);
       };
       const auto worst =
           std::max_element(victims.begin(), victims.end(),
@@ -250,12 +253,12 @@ class Planner {
 
   void FindBalancing(const Group& group, std::optional<Step>* best) const {
     for (const Replica& replica : group.replicas) {
-      const size_t more = selector_.replica_count(replica.node);
-      const bool follows = &replica != &group.replicas[group.leader->replica];
+      const size_t high_count = selector_.replica_count(replica.node);
+      const bool is_follower = &replica != &group.replicas[group.leader->replica];
       for (size_t node = 0; node < view_.nodes().size(); ++node) {
-        const size_t less = selector_.replica_count(node);
-        if (!IsUneven(more, less)) continue;
-        const std::tuple gain(more - less, follows);
+        const size_t low_count = selector_.replica_count(node);
+        if (!IsUneven(high_count, low_count)) continue;
+        const std::tuple gain(high_count - low_count, is_follower);
         if (best->has_value() && gain <= (*best)->gain) continue;
         if (!CanReceiveMove(group, node)) continue;
         if (SharedLabelCount(node, group, replica) > SharedLabelCount(replica.node, group, replica))
@@ -309,8 +312,9 @@ class Planner {
     if (!group.leader.has_value() && !group.is_placement()) return false;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
-      const std::vector<ReplicaId>& kept = change->body.keep;
-      const bool is_kept = std::find(kept.begin(), kept.end(), replica.info.replica) != kept.end();
+      const std::vector<ReplicaId>& kept_replicas = change->body.keep;
+      const bool is_kept = std::find(kept_replicas.begin(), kept_replicas.end(),
+                                     replica.info.replica) != kept_replicas.end();
       if (!replica.is_leaving() || !replica.live || is_kept) continue;
       const auto applied = [](const Replica& r) {
         return r.report == nullptr ? LogIndex() : r.report->stats.applied;
@@ -401,8 +405,8 @@ class LeaderPlanner {
   static bool CanLead(const Group& group, const Replica& replica, bool is_urgent) {
     constexpr uint64_t kUrgentLagMax = 1000;
     if (!replica.live || replica.report == nullptr) return false;
-    const cluster::ReplicaReport* earlier = group.replicas[group.leader->replica].previous_report;
-    const LogIndex desired = earlier != nullptr ? earlier->stats.applied : group.leader->applied;
+    const cluster::ReplicaReport* previous = group.replicas[group.leader->replica].previous_report;
+    const LogIndex desired = previous != nullptr ? previous->stats.applied : group.leader->applied;
     return replica.report->stats.applied.value() + (is_urgent ? kUrgentLagMax : 0) >=
            desired.value();
   }
@@ -457,16 +461,16 @@ size_t InitialReplicaCount(size_t desired, size_t live, size_t present) {
 
 // The error for when no worker can host a new collection.
 Status NoWorkers(const ClusterView& view) {
-  const auto has = [&](cluster::NodeState state) {
+  const auto has_node_in_state = [&](cluster::NodeState state) {
     return std::any_of(view.nodes().begin(), view.nodes().end(), [state](const auto& node) {
       return node.info->roles.worker && node.info->state == state;
     });
   };
-  if (has(cluster::NodeState::kUp)) {
+  if (has_node_in_state(cluster::NodeState::kUp)) {
     return MakeError(Reason::kUnavailable, "none of the cluster's workers is alive");
   }
   // Retrying does not help, so return a non-retryable error.
-  if (has(cluster::NodeState::kDraining)) {
+  if (has_node_in_state(cluster::NodeState::kDraining)) {
     return InvalidArgument(
         "all workers are draining and accept no new replicas: run `vectron admin undrain` on one, "
         "or add a worker");
@@ -476,9 +480,9 @@ Status NoWorkers(const ClusterView& view) {
 
 }  // namespace
 
-size_t AchievableSize(size_t desired, size_t possible) {
-  if (possible >= desired) return desired;
-  return possible % 2 == 0 && possible > 0 ? possible - 1 : possible;
+size_t AchievableSize(size_t desired, size_t available_count) {
+  if (available_count >= desired) return desired;
+  return available_count % 2 == 0 && available_count > 0 ? available_count - 1 : available_count;
 }
 
 Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
@@ -510,18 +514,18 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
   std::vector<size_t> leader_counts;
   for (const ClusterView::Node& node : view.nodes()) leader_counts.push_back(node.leader_count);
   for (size_t i = 0; i < shard_count; ++i) {
-    std::vector<size_t> chosen;
-    while (chosen.size() < size) chosen.push_back(*selector.Select(shard, chosen));
+    std::vector<size_t> selected;
+    while (selected.size() < size) selected.push_back(*selector.Select(shard, selected));
     // The first replica of a new group becomes its first leader.
     const auto cost = [&](size_t node) {
       return std::pair(!view.nodes()[node].alive, leader_counts[node]);
     };
-    std::iter_swap(chosen.begin(),
-                   std::min_element(chosen.begin(), chosen.end(),
+    std::iter_swap(selected.begin(),
+                   std::min_element(selected.begin(), selected.end(),
                                     [&](auto a, auto b) { return cost(a) < cost(b); }));
-    ++leader_counts[chosen.front()];
+    ++leader_counts[selected.front()];
     std::vector<NodeId>& nodes = placements.emplace_back();
-    for (const size_t node : chosen) {
+    for (const size_t node : selected) {
       nodes.push_back(view.nodes()[node].info->node);
       if (selector.replica_count(node) <= options.replicas_per_worker_max) continue;
       return MakeError(

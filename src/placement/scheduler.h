@@ -76,8 +76,8 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
                                                           const ClusterView& view,
                                                           const SchedulerOptions& options);
 
-// The size of a group that should have `desired` replicas when `possible` nodes can host one. If
-// that is too few, the size is rounded down to an odd number.
-size_t AchievableSize(size_t desired, size_t possible);
+// The size of a group that should have `desired` replicas when `available_count` nodes can host
+// one. If that is too few, the size is rounded down to an odd number.
+size_t AchievableSize(size_t desired, size_t available_count);
 
 }  // namespace vectron::placement

@@ -159,17 +159,17 @@ class History {
   void CheckBalance() const {
     if (zone_count_ > 0) return;  // label spreading takes priority
     const ClusterView view = cluster_.View();
-    size_t most = 0;
-    size_t least = SIZE_MAX;
+    size_t max_count = 0;
+    size_t min_count = SIZE_MAX;
     for (const ClusterView::Node& node : view.nodes()) {
       if (!node.AcceptsReplicas(false)) {
         EXPECT_EQ(node.leader_count, 0u);
         continue;
       }
-      most = std::max(most, node.replica_count);
-      least = std::min(least, node.replica_count);
+      max_count = std::max(max_count, node.replica_count);
+      min_count = std::min(min_count, node.replica_count);
     }
-    EXPECT_LE(most, least + 1 + least / 10 + 1);
+    EXPECT_LE(max_count, min_count + 1 + min_count / 10 + 1);
   }
 
   Random random_;

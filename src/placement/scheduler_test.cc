@@ -301,9 +301,9 @@ TEST_F(SchedulerTest, NewWorkerGetsItsShareWithoutExtraMoves) {
   AddWorkers(3);
   cluster_->Create(Config("a", 40, 3));
   ExpectSettled();
-  const NodeId fresh = AddWorkers(1);
+  const NodeId new_node = AddWorkers(1);
   ExpectSettled();
-  const size_t share = Load()[fresh];
+  const size_t share = Load()[new_node];
   EXPECT_GE(share, 24u);
   EXPECT_LE(share, 31u);
   EXPECT_EQ(cluster_->copy_count(), share) << "no move is wasted";
@@ -415,17 +415,17 @@ TEST_F(SchedulerTest, ConcurrentChangesAreLimited) {
   cluster_->Kill(first);
   for (int step = 0; step < 2000; ++step) {
     cluster_->Run(std::chrono::milliseconds(250));
-    size_t changing = 0;
+    size_t changing_groups = 0;
     std::map<NodeId, size_t> joining;
     for (const cluster::ShardInfo& shard : Shards()) {
-      size_t own = 0;
+      size_t changing_replicas = 0;
       for (const cluster::ShardReplica& replica : shard.replicas) {
         if (replica.state == ReplicaState::kJoining) ++joining[replica.node];
-        own += replica.state == ReplicaState::kMember ? 0 : 1;
+        changing_replicas += replica.state == ReplicaState::kMember ? 0 : 1;
       }
-      changing += own > 0 ? 1 : 0;
+      changing_groups += changing_replicas > 0 ? 1 : 0;
     }
-    ASSERT_LE(changing, 5u);
+    ASSERT_LE(changing_groups, 5u);
     for (const auto& [node, count] : joining) ASSERT_LE(count, 2u);
   }
   ExpectSettled();

@@ -168,7 +168,7 @@ Status ParseRoles(std::string_view value, ServeConfig* config) {
   config->roles = {false, false, false};
   for (const std::string& role : SplitCommas(value)) {
     const auto* found = std::find_if(std::begin(kRoles), std::end(kRoles),
-                                     [&](const auto& known) { return known.first == role; });
+                                     [&](const auto& entry) { return entry.first == role; });
     if (found == std::end(kRoles)) {
       return InvalidArgument(fmt::format("'{}' is not one of placement, worker, gateway", role));
     }
@@ -652,17 +652,17 @@ StatusOr<SettingValues> ReadConfigFile(const std::string& path) {
 EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
   EnvironmentSettings result;
   // The client commands read the last two, and often share the server's environment.
-  StringSet known = {"VECTRON_CONFIG", "VECTRON_CA_CERT", "VECTRON_TLS_SERVER_NAME"};
+  StringSet known_names = {"VECTRON_CONFIG", "VECTRON_CA_CERT", "VECTRON_TLS_SERVER_NAME"};
   for (const Setting& setting : ServeSettings()) {
     const std::string name = EnvironmentName(setting.name);
-    known.insert(name);
+    known_names.insert(name);
     const auto found = environment.find(name);
     if (found == environment.end()) continue;
     result.values[setting.name] =
         setting.repeatable ? SplitCommas(found->second) : std::vector<std::string>{found->second};
   }
   for (const auto& [name, value] : environment) {
-    if (!name.starts_with("VECTRON_") || known.contains(name)) continue;
+    if (!name.starts_with("VECTRON_") || known_names.contains(name)) continue;
     if (!IsServiceLink(name, environment)) result.unknown.push_back(name);
   }
   std::sort(result.unknown.begin(), result.unknown.end());

@@ -48,11 +48,11 @@ TEST(ConfigTest, PrecedenceIsFlagThenEnvironmentThenFileThenDefault) {
 TEST(ConfigTest, EveryDefaultValueRoundTrips) {
   for (const Setting& setting : ServeSettings()) {
     ServeConfig config;
-    const std::string shown = setting.show(config);
-    if (shown.empty()) continue;
-    const Status status = setting.parse(shown, &config);
+    const std::string text = setting.show(config);
+    if (text.empty()) continue;
+    const Status status = setting.parse(text, &config);
     EXPECT_TRUE(status.ok()) << setting.name << ": " << status;
-    EXPECT_EQ(setting.show(config), shown) << setting.name;
+    EXPECT_EQ(setting.show(config), text) << setting.name;
   }
 }
 

@@ -148,8 +148,8 @@ StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path) {
   if (error) return SystemError(path, "cannot open the data directory", error.value());
   VECTRON_ASSIGN_OR_RETURN(const int lock_fd, TakeLock(absolute));
   std::unique_ptr<DataDir> dir(new DataDir(absolute, lock_fd));
-  VECTRON_ASSIGN_OR_RETURN(const bool fresh, IsFresh(absolute));
-  if (fresh) {
+  VECTRON_ASSIGN_OR_RETURN(const bool is_fresh, IsFresh(absolute));
+  if (is_fresh) {
     VECTRON_RETURN_IF_ERROR(WriteFileAtomically(
         absolute + "/FORMAT", fmt::format("{}{}\n", kFormatPrefix, kFormatVersion)));
   }

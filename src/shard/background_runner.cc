@@ -23,13 +23,13 @@ void BackgroundRunner::Stop() {
 
 void BackgroundRunner::SetFlushWanted() {
   MutexLock lock(mutex_);
-  flush_wanted_ = true;
+  flush_requested_ = true;
 }
 
 bool BackgroundRunner::TakeFlushWanted() {
   MutexLock lock(mutex_);
-  if (!flush_wanted_ || closing_) return false;
-  flush_wanted_ = false;
+  if (!flush_requested_ || closing_) return false;
+  flush_requested_ = false;
   return true;
 }
 

@@ -33,7 +33,7 @@ class BackgroundRunner {
   bool running_ ABSL_GUARDED_BY(mutex_) = false;
   bool closing_ ABSL_GUARDED_BY(mutex_) = false;
   // A flush was requested and has not started yet.
-  bool flush_wanted_ ABSL_GUARDED_BY(mutex_) = false;
+  bool flush_requested_ ABSL_GUARDED_BY(mutex_) = false;
 };
 
 }  // namespace vectron::shard

@@ -23,7 +23,7 @@ void CheckpointPolicy::AdvanceCheckpoint(TimePoint now) {
   MutexLock lock(mutex_);
   last_ = now;
   requested_ = false;
-  wanted_since_.reset();
+  pending_since_.reset();
 }
 
 void CheckpointPolicy::ClearCheckpoint() {
@@ -59,9 +59,10 @@ bool CheckpointPolicy::HasLinkedMany(const Observed& index) const {
 
 bool CheckpointPolicy::IsWorthwhile(const Observed& index) const {
   if (!checkpoint_.has_value()) return requested_ || index.vector_count > 0;
-  const uint64_t behind = index.change_count - checkpoint_->change_count + LinkedSince(index);
-  return behind >= options_.changed_min &&
-         static_cast<double>(behind) >=
+  const uint64_t unsaved_changes =
+      index.change_count - checkpoint_->change_count + LinkedSince(index);
+  return unsaved_changes >= options_.changed_min &&
+         static_cast<double>(unsaved_changes) >=
              options_.changed_fraction * static_cast<double>(index.vector_count);
 }
 
@@ -84,10 +85,11 @@ bool CheckpointPolicy::IsDue(const Observed& index, TimePoint now) {
   const bool is_shrinking = is_shrinking_ && index.unindexed_vector_count > 0;
   const bool is_linked = !is_shrinking && index.unindexed_vector_count <= NegligibleBacklog(index);
   if (is_linked && HasLinkedMany(index)) return true;
-  const bool is_wanted = requested_ || now - last_ >= options_.interval;
-  if (!is_wanted || !IsWorthwhile(index)) return false;
-  if (!wanted_since_.has_value()) wanted_since_ = now;
-  return is_linked || now - *wanted_since_ >= options_.wait_max * (is_shrinking ? kDrainFactor : 1);
+  const bool is_pending = requested_ || now - last_ >= options_.interval;
+  if (!is_pending || !IsWorthwhile(index)) return false;
+  if (!pending_since_.has_value()) pending_since_ = now;
+  return is_linked ||
+         now - *pending_since_ >= options_.wait_max * (is_shrinking ? kDrainFactor : 1);
 }
 
 }  // namespace vectron::shard

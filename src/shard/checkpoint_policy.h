@@ -70,7 +70,7 @@ class CheckpointPolicy {
   TimePoint last_ ABSL_GUARDED_BY(mutex_);
   bool requested_ ABSL_GUARDED_BY(mutex_) = false;
   // When a checkpoint first became both worthwhile and requested (explicitly or by the interval).
-  std::optional<TimePoint> wanted_since_ ABSL_GUARDED_BY(mutex_);
+  std::optional<TimePoint> pending_since_ ABSL_GUARDED_BY(mutex_);
 
   // Periodic samples that show whether the backlog of unindexed vectors is shrinking.
   std::optional<TimePoint> sampled_at_ ABSL_GUARDED_BY(mutex_);

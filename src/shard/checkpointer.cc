@@ -21,19 +21,20 @@ Status MakeRoomForCheckpoint(ShardState* state, uint64_t vector_count, WhenDiskI
   const StatusOr<uint64_t> previous_bytes = state->checkpoints.SizeBytes(applied);
   if (!previous_bytes.ok()) return OkStatus();  // A corrupt checkpoint is about to be replaced.
   VECTRON_ASSIGN_OR_RETURN(const uint64_t free_bytes, state->store->database().FreeBytes());
-  const auto needed = static_cast<uint64_t>(static_cast<double>(*previous_bytes) /
-                                            static_cast<double>(previous_count) *
-                                            static_cast<double>(vector_count));
+  const auto estimated_bytes = static_cast<uint64_t>(static_cast<double>(*previous_bytes) /
+                                                     static_cast<double>(previous_count) *
+                                                     static_cast<double>(vector_count));
   if (when_short == WhenDiskIsShort::kKeepPrevious) {
     // The estimate is too high for an index that was tiny, so only its lower bound may reject.
-    const uint64_t least = std::min(needed, *previous_bytes);
-    if (free_bytes >= least) return OkStatus();
+    const uint64_t min_free_bytes = std::min(estimated_bytes, *previous_bytes);
+    if (free_bytes >= min_free_bytes) return OkStatus();
     return MakeError(Reason::kDiskFull,
                      fmt::format("the index checkpoint needs about {} free bytes, the disk has {}",
-                                 least, free_bytes));
+                                 min_free_bytes, free_bytes));
   }
   // The margin keeps the write from filling the disk, which the Raft log also needs.
-  if (free_bytes >= needed / 4 * 5 || free_bytes + *previous_bytes < needed) return OkStatus();
+  if (free_bytes >= estimated_bytes / 4 * 5 || free_bytes + *previous_bytes < estimated_bytes)
+    return OkStatus();
   VECTRON_LOG_WARN("shard {}: deleting the index checkpoint to make room for the next one",
                    state->shard_id.value());
   state->checkpoint_policy.ClearCheckpoint();
@@ -88,8 +89,8 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short)
     applied = LogIndex(state->index_applied.load());
     observed = state->index->Observe();
     unchanged = rule != CheckpointRule::kAlways && policy.IsUnchanged(observed);
-    const bool wanted = rule != CheckpointRule::kIfDue || policy.IsDue(observed, clock_.Now());
-    if (!unchanged && wanted) {
+    const bool is_due = rule != CheckpointRule::kIfDue || policy.IsDue(observed, clock_.Now());
+    if (!unchanged && is_due) {
       state->restart_reservation.BeginCheckpoint(state->index->MemoryBytes());
       cut = state->index->MakeCut();
     }

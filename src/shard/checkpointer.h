@@ -20,7 +20,7 @@ enum class CheckpointRule {
   kIfDue,      // If it differs and CheckpointPolicy says that a checkpoint is due.
 };
 
-// What to do if the disk has no room for a new checkpoint beside the previous one.
+// What to do if the disk has no space for a new checkpoint beside the previous one.
 enum class WhenDiskIsShort {
   kKeepPrevious,  // Fail with DISK_FULL instead of filling the disk.
   // Delete it first. After a crash during the write, the index is rebuilt from the store, which is

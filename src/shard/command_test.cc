@@ -53,8 +53,8 @@ Reason DecodeReason(const vectron::internal::ShardCommand& command) {
 TEST(CommandTest, MalformedCommandIsCorruption) {
   EXPECT_EQ(ReasonOf(DecodeCommand("").status()), Reason::kCorruption);
   EXPECT_EQ(ReasonOf(DecodeCommand("\xff\x01garbage").status()), Reason::kCorruption);
-  const std::string whole = EncodeCommand(DeletePoints{{PointId("abcdef")}});
-  EXPECT_FALSE(DecodeCommand(std::string_view(whole).substr(0, whole.size() - 3)).ok());
+  const std::string encoded = EncodeCommand(DeletePoints{{PointId("abcdef")}});
+  EXPECT_FALSE(DecodeCommand(std::string_view(encoded).substr(0, encoded.size() - 3)).ok());
 
   vectron::internal::ShardCommand command;
   command.set_format(1);
@@ -158,10 +158,10 @@ TEST(CommandTest, DescriptionRoundTrips) {
   ASSERT_TRUE(write.ok()) << write.status();
   EXPECT_EQ(write->header.range_version, 7u);
   EXPECT_EQ(*write->header.description, *description);
-  const auto alone = DecodeCommand(EncodeDescriptionCommand(description));
-  ASSERT_TRUE(alone.ok()) << alone.status();
-  EXPECT_FALSE(alone->op.has_value());
-  EXPECT_EQ(*alone->header.description, *description);
+  const auto description_only = DecodeCommand(EncodeDescriptionCommand(description));
+  ASSERT_TRUE(description_only.ok()) << description_only.status();
+  EXPECT_FALSE(description_only->op.has_value());
+  EXPECT_EQ(*description_only->header.description, *description);
   // Most entries omit the description.
   EXPECT_EQ(DecodeCommand(EncodeCommand(ClearPayload{{PointId(1)}}))->header.description, nullptr);
 }

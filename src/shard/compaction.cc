@@ -175,8 +175,8 @@ Status Compaction::CheckActive() const {
 
 Status Compaction::WaitUntil(const std::function<StatusOr<bool>()>& condition) {
   while (true) {
-    VECTRON_ASSIGN_OR_RETURN(const bool holds, condition());
-    if (holds) return OkStatus();
+    VECTRON_ASSIGN_OR_RETURN(const bool is_satisfied, condition());
+    if (is_satisfied) return OkStatus();
     VECTRON_RETURN_IF_ERROR(CheckActive());
     SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
   }

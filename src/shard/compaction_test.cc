@@ -79,11 +79,11 @@ TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
   Start();
   Fill(kCount);
   const uint64_t full_bytes = shard_->Stats().index_bytes;
-  DeletePoints most;
+  DeletePoints deletion;
   for (uint64_t id = 0; id < kCount; ++id) {
-    if (id % 4 != 0) most.ids.emplace_back(id);
+    if (id % 4 != 0) deletion.ids.emplace_back(id);
   }
-  ASSERT_TRUE(Write(most).ok());
+  ASSERT_TRUE(Write(deletion).ok());
   // A selective filter uses a list of slots. An unselective one tests each slot.
   const auto search = [&] {
     std::vector<PointId> ids;
@@ -167,20 +167,21 @@ TEST_F(RestoreUnderMemoryLimitTest, FreesTheOldIndexFirstAndFailsIfThatIsNotEnou
   Fill(100);
   const std::string snapshot = dir_.Join("snapshot");
   ASSERT_TRUE(shard_->SaveSnapshot(snapshot).ok());
-  for (const bool is_enough : {false, true}) {
+  for (const bool has_enough_space : {false, true}) {
     constexpr uint64_t kLimit = 1 << 30;
     MemoryLimit memory(kLimit, [&] {
       const ShardStats stats = shard_->Stats();
-      return is_enough && stats.indexed_vector_count + stats.unindexed_vector_count == 0 ? 0
-                                                                                         : kLimit;
+      return has_enough_space && stats.indexed_vector_count + stats.unindexed_vector_count == 0
+                 ? 0
+                 : kLimit;
     });
     ShardEnvironment environment = Environment();
     environment.memory = &memory;
     Kill();
     shard_ = Shard::Open(options_, environment).value();
     EXPECT_EQ(ReasonOf(shard_->RestoreSnapshot(snapshot)),
-              is_enough ? Reason::kNone : Reason::kMemoryFull);
-    EXPECT_EQ(shard_->Serveable(), is_enough);
+              has_enough_space ? Reason::kNone : Reason::kMemoryFull);
+    EXPECT_EQ(shard_->Serveable(), has_enough_space);
     Kill();
     Start();
     ExpectEqualToModel();

@@ -90,12 +90,12 @@ StatusOr<Description> DecodeDescription(std::string_view bytes) {
   return DecodeDescription(message);
 }
 
-StatusOr<Description> CompleteDescription(std::string_view stored, const Description& known) {
+StatusOr<Description> CompleteDescription(std::string_view stored, const Description& reference) {
   VECTRON_ASSIGN_OR_RETURN(const pb::ShardDescription message, Parse(stored));
-  Description description = known;
+  Description description = reference;
   description.vectors.clear();
   for (const auto& vector : message.vectors()) {
-    const VectorConfig* config = FindByName(known.vectors, vector.name());
+    const VectorConfig* config = FindByName(reference.vectors, vector.name());
     if (config == nullptr || config->dimension != vector.dimension() ||
         static_cast<uint32_t>(config->metric) != vector.metric()) {
       return MakeError(Reason::kIncompatibleFormat,
@@ -106,10 +106,10 @@ StatusOr<Description> CompleteDescription(std::string_view stored, const Descrip
     }
     description.vectors.push_back(*config);
   }
-  if (description.vectors.size() != known.vectors.size()) {
+  if (description.vectors.size() != reference.vectors.size()) {
     return MakeError(Reason::kIncompatibleFormat,
                      fmt::format("{} vectors are stored, the collection has {}",
-                                 description.vectors.size(), known.vectors.size()));
+                                 description.vectors.size(), reference.vectors.size()));
   }
   return description;
 }

@@ -34,7 +34,7 @@ StatusOr<Description> DecodeDescription(const vectron::internal::ShardDescriptio
 StatusOr<Description> DecodeDescription(std::string_view bytes);
 
 // Decodes a legacy description, which has only vector names, dimensions and metrics, and fills in
-// the rest from `known`. Returns INCOMPATIBLE_FORMAT if the vectors do not match.
-StatusOr<Description> CompleteDescription(std::string_view stored, const Description& known);
+// the rest from `reference`. Returns INCOMPATIBLE_FORMAT if the vectors do not match.
+StatusOr<Description> CompleteDescription(std::string_view stored, const Description& reference);
 
 }  // namespace vectron::shard

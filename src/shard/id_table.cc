@@ -54,10 +54,11 @@ void IdTable::Erase(uint32_t hash, index::Slot slot) {
   // Backward-shift deletion (Knuth, TAOCP 3, 6.4, algorithm R): no tombstones.
   size_t hole = PositionOf(hash, slot);
   for (size_t i = NextPosition(hole); entries_[i].slot != index::kNoSlot; i = NextPosition(i)) {
-    const size_t home = Home(entries_[i].hash);
-    const bool stays =
-        hole < i ? (home > hole && home <= i) : (home > hole || home <= i);  // wraps around
-    if (stays) continue;
+    const size_t home_bucket = Home(entries_[i].hash);
+    const bool stays_in_place = hole < i
+                                    ? (home_bucket > hole && home_bucket <= i)
+                                    : (home_bucket > hole || home_bucket <= i);  // wraps around
+    if (stays_in_place) continue;
     entries_[hole] = entries_[i];
     hole = i;
   }

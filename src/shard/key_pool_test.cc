@@ -87,12 +87,12 @@ TEST(KeyPoolTest, SerializeReturnsStateAtFreeze) {
   for (const auto& [label, id] : at_freeze) ASSERT_EQ(loaded.Resolve(label), id);
   // Free entries are reused before the pool grows.
   const size_t memory_bytes = loaded.memory_bytes();
-  std::map<uint64_t, PointId> again;
+  std::map<uint64_t, PointId> reloaded;
   for (int i = 0; i < 4'000; ++i) {
     const PointId id(std::string(5, static_cast<char>('a' + i % 26)));
     const uint64_t label = *loaded.Add(id);
     ASSERT_FALSE(at_freeze.contains(label));
-    ASSERT_TRUE(again.emplace(label, id).second);
+    ASSERT_TRUE(reloaded.emplace(label, id).second);
   }
   EXPECT_LE(loaded.memory_bytes(), memory_bytes + (256u << 10));
 }

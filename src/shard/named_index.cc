@@ -89,8 +89,8 @@ class DenseIndex final : public IndexOf<VectorIndex> {
     return std::optional(index::ScoreOf(index_->options().metric, distance));
   }
   bool Holds(Slot slot, VectorView vector) const override {
-    const StatusOr<std::vector<float>> held = index_->GetVector(slot);
-    return held.ok() && SameBits(*held, vector.values);
+    const StatusOr<std::vector<float>> stored = index_->GetVector(slot);
+    return stored.ok() && SameBits(*stored, vector.values);
   }
   bool DoWork(size_t count_max) override {
     const bool linked = index_->LinkPending(count_max) > 0;
@@ -148,13 +148,13 @@ class InvertedIndex final : public IndexOf<SparseIndex> {
     return index::SparseProduct(TermsOf(query), TermsOf(vector));
   }
   bool Holds(Slot slot, VectorView vector) const override {
-    const StatusOr<std::vector<TermWeight>> held = index_->GetVector(slot);
-    if (!held.ok() || held->size() != vector.indices.size()) return false;
+    const StatusOr<std::vector<TermWeight>> stored = index_->GetVector(slot);
+    if (!stored.ok() || stored->size() != vector.indices.size()) return false;
     std::vector<float> weights;
-    weights.reserve(held->size());
-    for (size_t i = 0; i < held->size(); ++i) {
-      if ((*held)[i].term != vector.indices[i]) return false;
-      weights.push_back((*held)[i].weight);
+    weights.reserve(stored->size());
+    for (size_t i = 0; i < stored->size(); ++i) {
+      if ((*stored)[i].term != vector.indices[i]) return false;
+      weights.push_back((*stored)[i].weight);
     }
     return SameBits(weights, vector.values);
   }
@@ -195,8 +195,8 @@ class DocumentIndex final : public IndexOf<MultiIndex> {
         index::ScoreOf(index_->options().metric, index_->Distance(query.values, vector.values)));
   }
   bool Holds(Slot slot, VectorView vector) const override {
-    const StatusOr<std::vector<float>> held = index_->GetVectors(slot);
-    return held.ok() && SameBits(*held, vector.values);
+    const StatusOr<std::vector<float>> stored = index_->GetVectors(slot);
+    return stored.ok() && SameBits(*stored, vector.values);
   }
   bool DoWork(size_t) override { return false; }
 };

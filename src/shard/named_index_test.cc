@@ -25,12 +25,12 @@ class NamedIndexTest : public ::testing::TestWithParam<VectorKind> {
 
 TEST_P(NamedIndexTest, CheckpointRoundTrips) {
   const std::string path = std::filesystem::path(::testing::TempDir()) / "named_index_checkpoint";
-  const auto made = NamedIndex::Create(Config(), {});
-  ASSERT_TRUE(made.ok()) << made.status();
+  const auto created = NamedIndex::Create(Config(), {});
+  ASSERT_TRUE(created.ok()) << created.status();
   for (uint64_t label = 0; label < 5; ++label) {
-    ASSERT_TRUE((*made)->Put(MakeVector(static_cast<float>(label)), label).ok());
+    ASSERT_TRUE((*created)->Put(MakeVector(static_cast<float>(label)), label).ok());
   }
-  ASSERT_TRUE((*made)->WriteCheckpoint(*(*made)->TakeSnapshot(), path, 0).ok());
+  ASSERT_TRUE((*created)->WriteCheckpoint(*(*created)->TakeSnapshot(), path, 0).ok());
   const auto loaded = NamedIndex::Load(Config(), {}, path);
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   std::set<uint64_t> labels;

@@ -95,7 +95,7 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
                                                        std::span<const std::string> files) {
   std::unique_ptr<PointIndex> loaded(new PointIndex(schema, epochs));
   loaded->fields_.resize(schema.size());
-  const auto has = [&](std::string_view name) {
+  const auto has_file = [&](std::string_view name) {
     return std::find(files.begin(), files.end(), name) != files.end();
   };
   struct Pooled {
@@ -108,7 +108,7 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
     Field& field = loaded->fields_[number];
     const VectorConfig& config = schema.vector(number);
     const std::string file = FileOf(number, config);
-    if (!has(file)) {
+    if (!has_file(file)) {
       VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Create(config, resources));
       continue;
     }
@@ -122,7 +122,7 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
       }
     });
   }
-  if (!has(kIdsFile)) return loaded;
+  if (!has_file(kIdsFile)) return loaded;
   const std::string path = dir + "/" + std::string(kIdsFile);
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
   if (!file.has_value()) return Corruption(fmt::format("{} is missing", path));
@@ -379,11 +379,11 @@ uint64_t PointIndex::MemoryBytes() const {
 }
 
 bool PointIndex::DoWork(size_t count_max) {
-  bool worked = false;
+  bool made_progress = false;
   for (Field& field : fields_) {
-    worked = field.index->DoWork(count_max) || worked;
+    made_progress = field.index->DoWork(count_max) || made_progress;
   }
-  return worked;
+  return made_progress;
 }
 
 StatusOr<std::vector<std::string>> PointIndex::WriteFiles(const Cut& cut, const std::string& dir,

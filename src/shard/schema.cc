@@ -31,9 +31,10 @@ Status CheckIndices(const VectorConfig& config, const NamedVector& vector) {
 Status CheckVector(const VectorConfig& config, const NamedVector& vector) {
   VECTRON_RETURN_IF_ERROR(CheckIndices(config, vector));
   const std::vector<float>& values = vector.values;
-  const bool fits = config.is_multi() ? !values.empty() && values.size() % config.dimension == 0
-                                      : config.is_sparse() || values.size() == config.dimension;
-  if (!fits) {
+  const bool has_valid_size = config.is_multi()
+                                  ? !values.empty() && values.size() % config.dimension == 0
+                                  : config.is_sparse() || values.size() == config.dimension;
+  if (!has_valid_size) {
     return InvalidArgument(fmt::format("vector \"{}\" has {} dimensions, not {}", config.name,
                                        values.size(), config.dimension));
   }

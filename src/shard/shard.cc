@@ -39,7 +39,7 @@ constexpr std::chrono::seconds kUnloadTimeout{10};
 bool IsMutable(const std::string& name) {
   constexpr std::string_view kNeverWrittenTo[] = {".sst", ".blob", ".hnsw", ".sparse", ".multi"};
   return std::none_of(std::begin(kNeverWrittenTo), std::end(kNeverWrittenTo),
-                      [&](std::string_view ending) { return name.ends_with(ending); });
+                      [&](std::string_view suffix) { return name.ends_with(suffix); });
 }
 
 // Returns the points whose vectors the write may change. Payload writes do not affect the index.
@@ -204,8 +204,9 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   VECTRON_CHECK(entries.front().index <= Next(state->applied()));
   // Skip entries applied by an earlier call that yielded or hit a full disk.
   while (!entries.empty() && entries.front().index <= state->applied()) {
-    const auto before = unreported_.find(entries.front().index);
-    results.push_back(before == unreported_.end() ? ApplyResult(std::string()) : before->second);
+    const auto before = unreported_results_.find(entries.front().index);
+    results.push_back(before == unreported_results_.end() ? ApplyResult(std::string())
+                                                          : before->second);
     entries = entries.subspan(1);
   }
 
@@ -221,19 +222,20 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   }
   turn_work_ = 0;
   for (entries = entries.subspan(old_count); !entries.empty();) {
-    StatusOr<std::vector<ApplyResult>> some =
+    StatusOr<std::vector<ApplyResult>> batch_results =
         turn_work_ < options_.apply_turn_work_max
             ? ApplyNext(&state, entries)
             : MakeError(Reason::kDeadlineExceeded, "apply yielded to other shards");
-    if (!some.ok()) {
+    if (!batch_results.ok()) {
       uint64_t index = entries.front().index.value() - results.size();
-      for (ApplyResult& result : results) unreported_[LogIndex(index++)] = std::move(result);
-      return some.status();
+      for (ApplyResult& result : results)
+        unreported_results_[LogIndex(index++)] = std::move(result);
+      return batch_results.status();
     }
-    entries = entries.subspan(some->size());
-    std::move(some->begin(), some->end(), std::back_inserter(results));
+    entries = entries.subspan(batch_results->size());
+    std::move(batch_results->begin(), batch_results->end(), std::back_inserter(results));
   }
-  unreported_.clear();
+  unreported_results_.clear();
   state->index->Reclaim();
   return results;
 }
@@ -273,19 +275,19 @@ Status Shard::Replay(ShardState& state, std::span<const CommittedEntry> entries)
 Status Shard::ReconcileIndex(ShardState& state, std::span<const PointId> ids) {
   std::vector<std::string> keys;
   for (size_t first = 0; first < ids.size(); first += kRecordsPerRead) {
-    const auto some = ids.subspan(first, std::min(kRecordsPerRead, ids.size() - first));
+    const auto batch_ids = ids.subspan(first, std::min(kRecordsPerRead, ids.size() - first));
     keys.clear();
-    for (const PointId& id : some) keys.push_back(id.Key());
+    for (const PointId& id : batch_ids) keys.push_back(id.Key());
     VECTRON_ASSIGN_OR_RETURN(const auto records, state.store->ReadRecords(keys, nullptr));
-    for (size_t i = 0; i < some.size(); ++i) {
+    for (size_t i = 0; i < batch_ids.size(); ++i) {
       if (!records[i].has_value()) {
-        state.index->Remove(some[i]);
+        state.index->Remove(batch_ids[i]);
         continue;
       }
       VECTRON_ASSIGN_OR_RETURN(const RecordView view, DecodeRecord(*records[i]));
       VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                                state.store->ReadVectors(keys[i], view.header, {}, nullptr));
-      VECTRON_RETURN_IF_ERROR(state.index->Reconcile(some[i], vectors));
+      VECTRON_RETURN_IF_ERROR(state.index->Reconcile(batch_ids[i], vectors));
     }
   }
   return OkStatus();
@@ -421,7 +423,7 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
       return OkStatus();
     });
   };
-  const auto fits = [memory](uint64_t term_count) {
+  const auto check_memory = [memory](uint64_t term_count) {
     // Memory pressure stops a series of smaller writes in time.
     constexpr uint64_t kSmallDivisor = 64;
     const uint64_t bytes = term_count * kSparseTermBytes;
@@ -431,7 +433,7 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
   uint64_t index_count = 0;
   VECTRON_RETURN_IF_ERROR(
       for_each_sparse([&](const NamedVector& vector) { index_count += vector.indices.size(); }));
-  if (fits(index_count)) return OkStatus();
+  if (check_memory(index_count)) return OkStatus();
 
   std::map<size_t, std::vector<uint32_t>> terms;  // by vector number
   VECTRON_RETURN_IF_ERROR(for_each_sparse([&](const NamedVector& vector) {
@@ -442,11 +444,11 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
   for (auto& [number, list] : terms) {
     std::sort(list.begin(), list.end());
     list.erase(std::unique(list.begin(), list.end()), list.end());
-    VECTRON_ASSIGN_OR_RETURN(const auto known, state.index->CountIndices(number, list, {}));
-    new_count +=
-        static_cast<uint64_t>(std::count(known.counts.begin(), known.counts.end(), uint64_t{0}));
+    VECTRON_ASSIGN_OR_RETURN(const auto term_counts, state.index->CountIndices(number, list, {}));
+    new_count += static_cast<uint64_t>(
+        std::count(term_counts.counts.begin(), term_counts.counts.end(), uint64_t{0}));
   }
-  if (fits(new_count)) return OkStatus();
+  if (check_memory(new_count)) return OkStatus();
   return MakeError(Reason::kMemoryFull,
                    fmt::format("shard {} needs {} MiB of memory for the sparse vectors of a "
                                "committed write, but {} MiB are in use and --memory-limit-bytes "
@@ -675,8 +677,9 @@ double Shard::IndexingBacklog() const {
   double fill = 0;
   for (size_t number = 0; number < state.store->schema().size(); ++number) {
     const auto pending = static_cast<double>(state.index->Stats(number).unindexed_vector_count);
-    const auto most = static_cast<double>(UnindexedCountMax(state.store->schema().vector(number)));
-    fill = std::max(fill, pending / most);
+    const auto backlog_max =
+        static_cast<double>(UnindexedCountMax(state.store->schema().vector(number)));
+    fill = std::max(fill, pending / backlog_max);
   }
   return fill;
 }
@@ -695,14 +698,14 @@ StatusOr<StateHash> Shard::ComputeStateHash() const {
 StatusOr<StateHash> Shard::Verify(LogIndex mark,
                                   const std::function<Status()>& check_cancelled) const {
   const std::shared_ptr<ShardState> state = states_.Shared();
-  const std::optional<StateHash> marked = state->HashAt(mark);
-  if (!marked.has_value()) {
+  const std::optional<StateHash> hash_at_mark = state->HashAt(mark);
+  if (!hash_at_mark.has_value()) {
     return MakeError(Reason::kUnavailable,
                      "this replica restored a snapshot or restarted after the verification began");
   }
   const StatusOr<Store::HashCheck> check = state->store->CheckHash(check_cancelled);
   if (!check.ok()) return state->RecordIfCorrupt(check.status());
-  if (check->kept == check->computed) return *marked;
+  if (check->kept == check->computed) return *hash_at_mark;
   return Corruption(fmt::format(
       "shard {}: the {} stored points do not match the {} that were written, as of log index {}",
       options_.shard.value(), check->computed.point_count, check->kept.point_count,

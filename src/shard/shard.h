@@ -266,7 +266,8 @@ class Shard : public consensus::StateMachine {
 
   StateDirectory directory_ ABSL_GUARDED_BY(states_.apply_mutex());
   // Results of the entries that the last Apply call completed before it failed.
-  std::map<LogIndex, consensus::ApplyResult> unreported_ ABSL_GUARDED_BY(states_.apply_mutex());
+  std::map<LogIndex, consensus::ApplyResult> unreported_results_
+      ABSL_GUARDED_BY(states_.apply_mutex());
   // Work units used by the current Apply call.
   uint64_t turn_work_ ABSL_GUARDED_BY(states_.apply_mutex()) = 0;
 };

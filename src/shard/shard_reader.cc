@@ -169,10 +169,10 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
         return filter_context->columns->Passes(selected, *filter_context->view, number, slot);
       };
     }
-    const auto find = [&](const index::SearchOptions& with) {
+    const auto find = [&](const index::SearchOptions& search_options) {
       return query.examples.has_value()
-                 ? state.index->SearchByExamples(number, query, with)
-                 : state.index->Search(number, {query.vector, query.indices}, with,
+                 ? state.index->SearchByExamples(number, query, search_options)
+                 : state.index->Search(number, {query.vector, query.indices}, search_options,
                                        query.after.has_value() ? &*query.after : nullptr);
     };
     const auto comes_before = [&](const auto& a, const auto& b) {
@@ -228,10 +228,10 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     VECTRON_ASSIGN_OR_RETURN(const bool complete, FillRecords(state, query, seen, filter_context,
                                                               select, limits, &results));
     explainer->EndPhase("records");
-    const bool enough =
+    const bool has_enough =
         results.size() >= k && !IsBetterScore(metric, last_score, results[k - 1].score);
     if (results.size() > k) results.resize(k);
-    if (complete || is_exhausted || enough || attempt == kAttemptCountMax) return results;
+    if (complete || is_exhausted || has_enough || attempt == kAttemptCountMax) return results;
   }
 }
 
@@ -251,14 +251,15 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
   std::vector<std::string> keys;
   keys.reserve(results->size());
   for (const ScoredRecord& result : *results) keys.push_back(result.record.id.Key());
-  std::vector<ScoredRecord> filled;
-  filled.reserve(results->size());
+  std::vector<ScoredRecord> filled_records;
+  filled_records.reserve(results->size());
   bool complete = true;
   bool rescored = false;
   for (size_t first = 0; first < keys.size(); first += kRecordsPerRead) {
     const size_t count = std::min(kRecordsPerRead, keys.size() - first);
-    const auto some = std::span(keys).subspan(first, count);
-    VECTRON_ASSIGN_OR_RETURN(const auto records, state.store->ReadRecords(some, snapshot.get()));
+    const auto batch_keys = std::span(keys).subspan(first, count);
+    VECTRON_ASSIGN_OR_RETURN(const auto records,
+                             state.store->ReadRecords(batch_keys, snapshot.get()));
     for (size_t i = first; i < first + count; ++i) {
       const std::optional<std::string>& record = records[i - first];
       if (!record.has_value()) {
@@ -289,15 +290,15 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
                                state.store->MakeRecord(PointId(result.record.id), keys[i], *record,
                                                        select, snapshot.get()));
       VECTRON_RETURN_IF_ERROR(meter.AddOrFail(result.record));
-      filled.push_back(std::move(result));
+      filled_records.push_back(std::move(result));
     }
   }
   if (rescored) {
-    ChargedSort(&filled, [metric](const ScoredRecord& a, const ScoredRecord& b) {
+    ChargedSort(&filled_records, [metric](const ScoredRecord& a, const ScoredRecord& b) {
       return IsBetter(metric, a, b);
     });
   }
-  *results = std::move(filled);
+  *results = std::move(filled_records);
   return complete;
 }
 
@@ -342,15 +343,17 @@ StatusOr<std::vector<Record>> ShardReader::GetFrom(const ShardState& state,
   std::vector<Record> found;
   std::vector<std::string> keys;
   for (size_t first = 0; first < ids.size(); first += kRecordsPerRead) {
-    const auto some = ids.subspan(first, std::min(kRecordsPerRead, ids.size() - first));
+    const auto batch_ids = ids.subspan(first, std::min(kRecordsPerRead, ids.size() - first));
     keys.clear();
-    for (const PointId& id : some) keys.push_back(id.Key());
-    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(some.size() * work::kRecord));  // even if none exists
+    for (const PointId& id : batch_ids) keys.push_back(id.Key());
+    VECTRON_RETURN_IF_ERROR(
+        ChargeWorkOrFail(batch_ids.size() * work::kRecord));  // even if none exists
     VECTRON_ASSIGN_OR_RETURN(const auto records, state.store->ReadRecords(keys, snapshot.get()));
-    for (size_t i = 0; i < some.size(); ++i) {
+    for (size_t i = 0; i < batch_ids.size(); ++i) {
       if (!records[i].has_value()) continue;
-      VECTRON_ASSIGN_OR_RETURN(Record record, state.store->MakeRecord(some[i], keys[i], *records[i],
-                                                                      select, snapshot.get()));
+      VECTRON_ASSIGN_OR_RETURN(
+          Record record,
+          state.store->MakeRecord(batch_ids[i], keys[i], *records[i], select, snapshot.get()));
       VECTRON_RETURN_IF_ERROR(meter.AddOrFail(record));
       found.push_back(std::move(record));
     }
@@ -569,12 +572,12 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
     MemoryCharge memory;
     VECTRON_RETURN_IF_ERROR(
         memory.Add(spec.indices.size() * sizeof(std::pair<AggregationValue, uint64_t>)));
-    VECTRON_ASSIGN_OR_RETURN(const index::SparseIndex::TermCounts counted,
+    VECTRON_ASSIGN_OR_RETURN(const index::SparseIndex::TermCounts term_counts,
                              state.index->CountIndices(number, spec.indices, options));
     AggregationResult result;
-    result.point_count = counted.live_count;
+    result.point_count = term_counts.live_count;
     for (size_t i = 0; i < spec.indices.size(); ++i) {
-      result.counts.emplace_back(int64_t{spec.indices[i]}, counted.counts[i]);
+      result.counts.emplace_back(int64_t{spec.indices[i]}, term_counts.counts[i]);
     }
     return result;
   };

@@ -42,10 +42,10 @@ class ShardRecoveryTest : public ShardFixture {
 
   uint64_t PendingCount() const { return shard_->Stats().unindexed_vector_count; }
 
-  std::vector<fs::path> FilesEnding(const std::string& dir, const std::string& ending) const {
+  std::vector<fs::path> FilesEnding(const std::string& dir, const std::string& suffix) const {
     std::vector<fs::path> found;
     for (const auto& entry : fs::recursive_directory_iterator(dir)) {
-      if (entry.path().string().ends_with(ending)) found.push_back(entry.path());
+      if (entry.path().string().ends_with(suffix)) found.push_back(entry.path());
     }
     return found;
   }
@@ -344,15 +344,15 @@ TEST_F(ShardRecoveryTest, MustExistPreventsCreation) {
   options_.must_exist = true;
   // Remove, in turn, the whole directory, the CURRENT file and the state directory.
   for (const std::string& path : {options_.dir, options_.dir + "/CURRENT", StateDir()}) {
-    const std::string away = dir_.Join("away");
-    fs::rename(path, away);
+    const std::string moved_dir = dir_.Join("away");
+    fs::rename(path, moved_dir);
     for (int i = 0; i < 2; ++i) {
       const Status status = TryStart();
       EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
       EXPECT_THAT(ErrorText(status), HasSubstr(path + " is missing"));
     }
     EXPECT_FALSE(fs::exists(path));
-    fs::rename(away, path);
+    fs::rename(moved_dir, path);
   }
   Start();
   ExpectEqualToModel();
@@ -399,13 +399,13 @@ TEST_F(ShardRecoveryTest, StoredDescriptionOverridesOptions) {
   WriteMany(20, &random);
   MakeDurable();
   Kill();
-  const Description described = options_.description;
+  const Description description = options_.description;
   options_.description.vectors.pop_back();
   options_.description.vectors[0].dimension = 4;
   options_.description.version = 2;
   Start();
-  EXPECT_EQ(*shard_->description(), described);
-  options_.description = described;
+  EXPECT_EQ(*shard_->description(), description);
+  options_.description = description;
   ExpectEqualToModel();
 }
 
@@ -470,9 +470,9 @@ TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {
   disk_.SetFull(true);
   shard_->RequestFlush();
   Mutex mutex;
-  CondVar never;
+  CondVar never_notified;
   MutexLock lock(mutex);
-  while (shard_->StoreHealth().ok()) never.WaitFor(mutex, std::chrono::milliseconds(5));
+  while (shard_->StoreHealth().ok()) never_notified.WaitFor(mutex, std::chrono::milliseconds(5));
   EXPECT_EQ(ReasonOf(shard_->StoreHealth()), Reason::kDiskFull);
   // The entry is committed. It fails atomically and is applied once there is free space.
   const WriteSession session{.session = 5, .sequence = 1};
@@ -486,7 +486,7 @@ TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {
   disk_.SetFull(false);
   while (!shard_->StoreHealth().ok()) {
     shard_->Tick();
-    never.WaitFor(mutex, std::chrono::milliseconds(20));
+    never_notified.WaitFor(mutex, std::chrono::milliseconds(20));
   }
   const auto applied = ApplyLog(31, 31);
   ASSERT_TRUE(applied.ok()) << applied.status();

@@ -155,12 +155,12 @@ TEST_F(ShardSparseTest, CorruptCheckpointIsRebuiltFromStore) {
 
 TEST_F(ShardSparseTest, InvalidSparseVectorIsApplicationError) {
   Start();
-  const std::vector<std::pair<Point, std::string>> wrong = {
+  const std::vector<std::pair<Point, std::string>> invalid_cases = {
       {MakeWords(1, {1, 2}, {1}), "has 2 indices and 1 values"},
       {MakeWords(1, {2, 2}, {1, 1}), "has duplicate or unsorted indices"},
       {{PointId(uint64_t{1}), {{"small", {1, 2, 3}, {1, 2, 3}}}, ""}, "cannot have indices"},
   };
-  for (const auto& [point, message] : wrong) {
+  for (const auto& [point, message] : invalid_cases) {
     const Status status = Write(UpsertPoints{{point}}).status();
     EXPECT_EQ(ReasonOf(status), Reason::kInvalidArgument);
     EXPECT_NE(status.message().find(message), std::string_view::npos) << status;

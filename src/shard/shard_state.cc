@@ -86,8 +86,8 @@ void ShardState::MarkCorrupt(const Status& corruption) const {
   const std::string message(corruption.message().data(), corruption.message().size());
   VECTRON_LOG_ERROR("{}; the shard has stopped serving", message);
   // Open normally verifies only what it reads. The marker file makes it verify everything.
-  const Status marked = WriteFileAtomically(CorruptionMarkerPath(), message + "\n");
-  if (!marked.ok()) VECTRON_LOG_WARN("{}", marked.ToString());
+  const Status marker_status = WriteFileAtomically(CorruptionMarkerPath(), message + "\n");
+  if (!marker_status.ok()) VECTRON_LOG_WARN("{}", marker_status.ToString());
 }
 
 Status ShardState::CheckServeable() const {

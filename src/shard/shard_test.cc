@@ -45,10 +45,10 @@ class ShardTest : public ShardFixture {
     return query;
   }
   Record GetOne(PointId id) {
-    const auto got = shard_->Get(std::vector<PointId>{id}, kAll);
-    EXPECT_TRUE(got.ok()) << got.status();
-    EXPECT_EQ(got->size(), 1u);
-    return got->empty() ? Record{} : got->front();
+    const auto records = shard_->Get(std::vector<PointId>{id}, kAll);
+    EXPECT_TRUE(records.ok()) << records.status();
+    EXPECT_EQ(records->size(), 1u);
+    return records->empty() ? Record{} : records->front();
   }
 };
 
@@ -167,18 +167,18 @@ TEST_F(ShardTest, SearchPaginatesAfterCursor) {
   for (const Point& point : points) expected.push_back(point.id);
 
   SearchQuery query = Near(0, 7);
-  std::vector<PointId> shown;
+  std::vector<PointId> returned_ids;
   for (;;) {
-    const auto page = *Search(query, {.payload = shown.size() % 2 == 0});
-    for (const ScoredRecord& hit : page) shown.push_back(hit.record.id);
+    const auto page = *Search(query, {.payload = returned_ids.size() % 2 == 0});
+    for (const ScoredRecord& hit : page) returned_ids.push_back(hit.record.id);
     if (page.size() < query.k) break;
     query.after = {.score = page.back().score, .id = page.back().record.id};
     // The cursor stays valid if its point is deleted.
-    if (shown.size() < 100) {
-      ASSERT_TRUE(Write(DeletePoints{{shown.back()}}).ok());
+    if (returned_ids.size() < 100) {
+      ASSERT_TRUE(Write(DeletePoints{{returned_ids.back()}}).ok());
     }
   }
-  EXPECT_EQ(shown, expected);
+  EXPECT_EQ(returned_ids, expected);
   query.params.set_score_threshold(1);
   query.after = {.score = 1, .id = PointId(uint64_t{50})};
   // 52 and 62 were deleted above.
@@ -187,9 +187,9 @@ TEST_F(ShardTest, SearchPaginatesAfterCursor) {
 
 TEST_F(ShardTest, SelectControlsReturnedFields) {
   ASSERT_TRUE(Upsert({{PointId(1), {Default(1), Small(1, 1, 1)}, "{\"k\":1}"}}).ok());
-  const auto bare = *Search(Near(1));
-  EXPECT_EQ(bare[0].record.payload, "");
-  EXPECT_TRUE(bare[0].record.vectors.empty());
+  const auto without_payload = *Search(Near(1));
+  EXPECT_EQ(without_payload[0].record.payload, "");
+  EXPECT_TRUE(without_payload[0].record.vectors.empty());
   const auto payload = *Search(Near(1), {.payload = true});
   EXPECT_EQ(payload[0].record.payload, "{\"k\":1}");
   EXPECT_EQ(payload[0].record.version, 1u);
@@ -355,17 +355,17 @@ TEST_F(ShardTest, RetryIsAppliedOnceAcrossRestart) {
   ASSERT_EQ(*Write(op, session), 1u);
   EXPECT_EQ(*Write(DeletePoints{{PointId(1)}}, {.session = 77, .sequence = 2}), 1u);
   log_.push_back({session, EncodeCommand(op)});
-  auto again = ApplyLog(3, 3);
-  ASSERT_TRUE(again.ok());
-  EXPECT_EQ(*DecodeOutcome(*again->front()), 1u);
+  auto replayed = ApplyLog(3, 3);
+  ASSERT_TRUE(replayed.ok());
+  EXPECT_EQ(*DecodeOutcome(*replayed->front()), 1u);
   EXPECT_EQ(shard_->Stats().point_count, 0u);
 
   MakeDurable();
   Kill();
   Start();
   log_.push_back({{.session = 77, .sequence = 2}, EncodeCommand(DeletePoints{{PointId(1)}})});
-  again = ApplyLog(4, 4);
-  EXPECT_EQ(*DecodeOutcome(*again->front()), 1u);
+  replayed = ApplyLog(4, 4);
+  EXPECT_EQ(*DecodeOutcome(*replayed->front()), 1u);
   ExpectEqualToModel();
 }
 
@@ -410,7 +410,7 @@ TEST_F(ShardTest, PointsWithoutVectorsAreKeptAndCounted) {
 }
 
 TEST_F(ShardTest, WrongVectorsInALogEntryAreAnApplicationError) {
-  const auto wrong = [&](std::vector<NamedVector> vectors) {
+  const auto write_invalid = [&](std::vector<NamedVector> vectors) {
     log_.push_back({{},
                     EncodeCommand(UpsertPoints{
                         {{PointId(1), {Default(1)}, ""}, {PointId(2), std::move(vectors), ""}}})});
@@ -421,11 +421,11 @@ TEST_F(ShardTest, WrongVectorsInALogEntryAreAnApplicationError) {
     EXPECT_THAT(Message(status), HasSubstr("point 1 (id 2)"));
     return Message(status);
   };
-  EXPECT_THAT(wrong({{"", {1, 2}}}), HasSubstr("has 2 dimensions, not 8"));
-  EXPECT_THAT(wrong({{"other", {1, 2}}}), HasSubstr("there is no vector \"other\""));
-  EXPECT_THAT(wrong({Small(0, 0, 0)}), HasSubstr("all zero"));
-  EXPECT_THAT(wrong({Small(1, NAN, 0)}), HasSubstr("not finite"));
-  EXPECT_THAT(wrong({Small(1, 0, 0), Small(1, 0, 0)}), HasSubstr("given twice"));
+  EXPECT_THAT(write_invalid({{"", {1, 2}}}), HasSubstr("has 2 dimensions, not 8"));
+  EXPECT_THAT(write_invalid({{"other", {1, 2}}}), HasSubstr("there is no vector \"other\""));
+  EXPECT_THAT(write_invalid({Small(0, 0, 0)}), HasSubstr("all zero"));
+  EXPECT_THAT(write_invalid({Small(1, NAN, 0)}), HasSubstr("not finite"));
+  EXPECT_THAT(write_invalid({Small(1, 0, 0), Small(1, 0, 0)}), HasSubstr("given twice"));
   EXPECT_EQ(shard_->Stats().point_count, 0u);
   ExpectEqualToModel();
 }

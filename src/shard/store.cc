@@ -76,9 +76,10 @@ storage::DatabaseOptions DatabaseOptionsOf(const Store::Options& options) {
 
 // Adds `dir` to the message of `status` unless it is already there.
 Status At(const std::string& dir, const Status& status) {
-  const bool named = std::string_view(status.message().data(), status.message().size()).find(dir) !=
-                     std::string_view::npos;
-  return named ? status : Annotate(status, fmt::format("database {}", dir));
+  const bool mentions_dir =
+      std::string_view(status.message().data(), status.message().size()).find(dir) !=
+      std::string_view::npos;
+  return mentions_dir ? status : Annotate(status, fmt::format("database {}", dir));
 }
 
 }  // namespace
@@ -264,16 +265,16 @@ StatusOr<Record> Store::MakeRecord(PointId id, std::string_view key, std::string
                                    const Select& select, const storage::Snapshot* snapshot) const {
   const auto view = DecodeRecord(record);
   if (!view.ok()) return At(database_->dir(), view.status());
-  Record made;
-  made.id = std::move(id);
-  made.version = view->header.version;
+  Record new_record;
+  new_record.id = std::move(id);
+  new_record.version = view->header.version;
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord + record.size()));
-  VECTRON_ASSIGN_OR_RETURN(made.payload, ProjectPayload(view->payload, select));
+  VECTRON_ASSIGN_OR_RETURN(new_record.payload, ProjectPayload(view->payload, select));
   if (select.vectors) {
-    VECTRON_ASSIGN_OR_RETURN(made.vectors,
+    VECTRON_ASSIGN_OR_RETURN(new_record.vectors,
                              ReadVectors(key, view->header, select.vector_names, snapshot));
   }
-  return made;
+  return new_record;
 }
 
 StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& check_cancelled) const {

@@ -51,9 +51,9 @@ class ConditionIdSets final : public IdSets {
     return failure;
   }
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override {
-    StatusOr<bool> has = reader_.Has(set, id);
-    if (!has.ok()) failure_ = has.status();
-    return has;
+    StatusOr<bool> is_member = reader_.Has(set, id);
+    if (!is_member.ok()) failure_ = is_member.status();
+    return is_member;
   }
   const Status& failure() const { return failure_; }
 
@@ -89,20 +89,20 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
 }
 
 std::vector<size_t> WriteStage::TrackPoints(std::span<const PointId> ids) {
-  std::vector<size_t> entered;
+  std::vector<size_t> tracked_positions;
   absl::flat_hash_set<size_t> seen;
-  entered.reserve(ids.size());
+  tracked_positions.reserve(ids.size());
   seen.reserve(ids.size());
   for (const PointId& id : ids) {
     const auto [it, is_new] = positions_.try_emplace(id, points_.size());
     if (!seen.insert(it->second).second) continue;
-    entered.push_back(it->second);
+    tracked_positions.push_back(it->second);
     if (!is_new) continue;
     Staged& point = points_.emplace_back();
     point.id = id;
     point.key = id.Key();
   }
-  return entered;
+  return tracked_positions;
 }
 
 Status WriteStage::LoadRecordInfo(std::span<const size_t> positions) {
@@ -124,10 +124,11 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
   std::vector<size_t> stored;
   std::vector<std::string> keys;
   for (size_t first = 0; first < positions.size(); first += kRecordsPerRead) {
-    const auto some = positions.subspan(first, std::min(kRecordsPerRead, positions.size() - first));
+    const auto batch_positions =
+        positions.subspan(first, std::min(kRecordsPerRead, positions.size() - first));
     stored.clear();
     keys.clear();
-    for (const size_t position : some) {
+    for (const size_t position : batch_positions) {
       if (!MayBeStored(points_[position])) continue;
       stored.push_back(position);
       keys.push_back(points_[position].key);
@@ -137,22 +138,22 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
       VECTRON_ASSIGN_OR_RETURN(read, store_.ReadRecords(keys, nullptr));
     }
     size_t next = 0;  // index into `stored`
-    for (const size_t position : some) {
+    for (const size_t position : batch_positions) {
       Staged& point = points_[position];
-      StagedRecord& known = point.record;
+      StagedRecord& staged = point.record;
       std::optional<std::string_view> record;
-      if (known.exists && known.changed) record = batch_.ValueAt(known.in_batch);
+      if (staged.exists && staged.changed) record = batch_.ValueAt(staged.in_batch);
       if (next < stored.size() && stored[next] == position) record = read[next++];
       std::optional<RecordView> view;
       if (record.has_value()) {
         VECTRON_ASSIGN_OR_RETURN(view, DecodeRecord(*record));
       }
-      if (!known.is_known) {
-        known.is_known = true;
-        known.exists = view.has_value();
-        if (known.exists) known.header = view->header;
-        if (known.exists) known.size_bytes = record->size();
-        if (known.exists) known.hash = HashPoint(point.key, *record);
+      if (!staged.is_known) {
+        staged.is_known = true;
+        staged.exists = view.has_value();
+        if (staged.exists) staged.header = view->header;
+        if (staged.exists) staged.size_bytes = record->size();
+        if (staged.exists) staged.hash = HashPoint(point.key, *record);
       }
       VECTRON_RETURN_IF_ERROR(visit(point, view));
     }
@@ -197,9 +198,9 @@ void WriteStage::Remove(Staged& point) {
 
 Status WriteStage::CheckVectors(std::span<const Point> points) const {
   for (size_t i = 0; i < points.size(); ++i) {
-    const Status checked = store_.schema().Check(points[i]);
-    if (checked.ok()) continue;
-    return Annotate(checked, fmt::format("point {} (id {})", i, points[i].id.ToString()));
+    const Status check_status = store_.schema().Check(points[i]);
+    if (check_status.ok()) continue;
+    return Annotate(check_status, fmt::format("point {} (id {})", i, points[i].id.ToString()));
   }
   return OkStatus();
 }
@@ -269,31 +270,31 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
     *result = std::move(rejection);
     return OkStatus();
   }
-  const std::vector<size_t> touched = TrackPoints(IdsOf(op.points));
-  if (touched.size() < op.points.size()) {
+  const std::vector<size_t> point_positions = TrackPoints(IdsOf(op.points));
+  if (point_positions.size() < op.points.size()) {
     // If an id occurs more than once, the last point wins.
     absl::flat_hash_map<PointId, size_t> last;
     for (size_t i = 0; i < op.points.size(); ++i) last[op.points[i].id] = i;
-    std::vector<Point> kept;
-    for (const size_t position : touched) {
-      kept.push_back(std::move(op.points[last.at(points_[position].id)]));
+    std::vector<Point> unique_points;
+    for (const size_t position : point_positions) {
+      unique_points.push_back(std::move(op.points[last.at(points_[position].id)]));
     }
-    op.points = std::move(kept);
+    op.points = std::move(unique_points);
   }
   ConditionResult evaluation;
   if (op.condition.empty() && json_condition_.empty()) {
-    VECTRON_RETURN_IF_ERROR(LoadRecordInfo(touched));
-    evaluation.passes.assign(touched.size(), true);
+    VECTRON_RETURN_IF_ERROR(LoadRecordInfo(point_positions));
+    evaluation.passes.assign(point_positions.size(), true);
   } else {
-    VECTRON_ASSIGN_OR_RETURN(evaluation, EvaluateCondition(touched, op.condition));
+    VECTRON_ASSIGN_OR_RETURN(evaluation, EvaluateCondition(point_positions, op.condition));
   }
   if (!evaluation.rejection.ok()) {
     *result = evaluation.rejection;
     return OkStatus();
   }
   uint64_t changed_count = 0;
-  for (size_t i = 0; i < touched.size(); ++i) {
-    Staged& staged = points_[touched[i]];
+  for (size_t i = 0; i < point_positions.size(); ++i) {
+    Staged& staged = points_[point_positions[i]];
     const bool exists = staged.record.exists;
     if (exists && (op.mode == UpdateMode::kInsertOnly || !evaluation.passes[i])) continue;
     if (!exists && op.mode == UpdateMode::kUpdateOnly) continue;
@@ -348,9 +349,10 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* reject
 
 // Performs all checks first, so that nothing needs to be rolled back.
 template <typename Alter>
-Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched,
+Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_positions,
                                  const FilterRef& condition, const Alter& alter, Result* result) {
-  VECTRON_ASSIGN_OR_RETURN(const ConditionResult evaluation, EvaluateCondition(touched, condition));
+  VECTRON_ASSIGN_OR_RETURN(const ConditionResult evaluation,
+                           EvaluateCondition(point_positions, condition));
   Status rejection = evaluation.rejection;
   if (rejection.ok() && evaluation.missing.has_value() && not_after_ == 0) {
     rejection = PointNotFound(*evaluation.missing);
@@ -359,13 +361,14 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
     *result = std::move(rejection);
     return OkStatus();
   }
-  std::vector<size_t> chosen;
-  for (size_t i = 0; i < touched.size(); ++i) {
-    if (evaluation.passes[i] && !IsExcluded(points_[touched[i]].record))
-      chosen.push_back(touched[i]);
+  std::vector<size_t> selected_positions;
+  for (size_t i = 0; i < point_positions.size(); ++i) {
+    if (evaluation.passes[i] && !IsExcluded(points_[point_positions[i]].record))
+      selected_positions.push_back(point_positions[i]);
   }
   // Rewriting the records also rewrites their payloads.
-  const size_t written_count = counts_skipped_points_ ? touched.size() : chosen.size();
+  const size_t written_count =
+      counts_skipped_points_ ? point_positions.size() : selected_positions.size();
   if (written_count > 1 && evaluation.payload_bytes > change_bytes_max_) {
     *result =
         MakeError(Reason::kLimitExceeded,
@@ -374,7 +377,7 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
                               written_count, evaluation.payload_bytes, change_bytes_max_));
     return OkStatus();
   }
-  VECTRON_RETURN_IF_ERROR(LoadVectors(chosen, &rejection));
+  VECTRON_RETURN_IF_ERROR(LoadVectors(selected_positions, &rejection));
   if (!rejection.ok()) {
     *result = std::move(rejection);
     return OkStatus();
@@ -388,8 +391,8 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> touched
     Put(point, header, payload);
     return OkStatus();
   };
-  VECTRON_RETURN_IF_ERROR(VisitRecords(chosen, write));
-  *result = EncodeOutcome(chosen.size());
+  VECTRON_RETURN_IF_ERROR(VisitRecords(selected_positions, write));
+  *result = EncodeOutcome(selected_positions.size());
   return OkStatus();
 }
 
@@ -400,11 +403,12 @@ Status WriteStage::ApplyOp(LogIndex index, UpdateVectors op, Result* result) {
     return OkStatus();
   }
   const std::vector<PointId> ids = IdsOf(op.points);
-  const std::vector<size_t> touched = TrackPoints(ids);
-  absl::flat_hash_map<size_t, std::vector<size_t>> given;  // points_ index -> op.points indexes
-  for (size_t i = 0; i < ids.size(); ++i) given[positions_.at(ids[i])].push_back(i);
+  const std::vector<size_t> point_positions = TrackPoints(ids);
+  absl::flat_hash_map<size_t, std::vector<size_t>>
+      updates_by_position;  // points_ index -> op.points indexes
+  for (size_t i = 0; i < ids.size(); ++i) updates_by_position[positions_.at(ids[i])].push_back(i);
   const auto update = [&](Staged& point, RecordHeader* header) {
-    for (const size_t i : given.at(positions_.at(point.id))) {
+    for (const size_t i : updates_by_position.at(positions_.at(point.id))) {
       for (NamedVector& vector : op.points[i].vectors) {
         const size_t number = *store_.schema().Find(vector.name);
         header->vector_mask |= BitOf(number);
@@ -414,7 +418,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpdateVectors op, Result* result) {
       }
     }
   };
-  return ChangeVectors(index, touched, op.condition, update, result);
+  return ChangeVectors(index, point_positions, op.condition, update, result);
 }
 
 Status WriteStage::ApplyOp(LogIndex index, DeleteVectors op, Result* result) {
@@ -439,10 +443,10 @@ Status WriteStage::ApplyOp(LogIndex index, DeleteVectors op, Result* result) {
 }
 
 Status WriteStage::ApplyOp(LogIndex, DeletePoints op, Result* result) {
-  const std::vector<size_t> touched = TrackPoints(op.ids);
-  VECTRON_RETURN_IF_ERROR(LoadRecordInfo(touched));
+  const std::vector<size_t> point_positions = TrackPoints(op.ids);
+  VECTRON_RETURN_IF_ERROR(LoadRecordInfo(point_positions));
   uint64_t deleted_count = 0;
-  for (const size_t position : touched) {
+  for (const size_t position : point_positions) {
     const StagedRecord& record = points_[position].record;
     if (!record.exists || IsExcluded(record)) continue;
     Remove(points_[position]);
@@ -483,13 +487,13 @@ Status WriteStage::CheckPayload(std::string_view payload, std::string_view prese
 template <typename NewPayload>
 Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
                                   const NewPayload& new_payload, Result* result) {
-  const std::vector<size_t> touched = TrackPoints(ids);
+  const std::vector<size_t> point_positions = TrackPoints(ids);
   // The new records may be many times larger than the entry, so each goes straight into the batch.
   // If one is rejected, the earlier ones are rolled back.
   batch_.SetSavePoint();
   const StoreState state_before = state_;
   std::vector<StagedRecord> before;
-  before.reserve(touched.size());
+  before.reserve(point_positions.size());
   uint64_t written_bytes = 0;
   uint64_t changed_count = 0;
   Status rejection;
@@ -516,7 +520,7 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
     ++changed_count;
     return OkStatus();
   };
-  const Status visited = VisitRecords(touched, change);
+  const Status visited = VisitRecords(point_positions, change);
   if (rejection.ok()) {
     VECTRON_RETURN_IF_ERROR(visited);
     batch_.DropSavePoint();
@@ -525,7 +529,7 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
   }
   batch_.RollBackToSavePoint();
   state_ = state_before;
-  for (size_t i = 0; i < before.size(); ++i) points_[touched[i]].record = before[i];
+  for (size_t i = 0; i < before.size(); ++i) points_[point_positions[i]].record = before[i];
   *result = std::move(rejection);
   return OkStatus();
 }

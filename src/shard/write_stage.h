@@ -133,8 +133,8 @@ class WriteStage {
   Status LoadVectors(std::span<const size_t> positions, Status* rejection);
   // `alter(Staged&, RecordHeader*)` updates the point's vectors, its vector mask and the batch.
   template <typename Alter>
-  Status ChangeVectors(LogIndex index, std::span<const size_t> touched, const FilterRef& condition,
-                       const Alter& alter, Result* result);
+  Status ChangeVectors(LogIndex index, std::span<const size_t> point_positions,
+                       const FilterRef& condition, const Alter& alter, Result* result);
   // `new_payload(current payload)` returns the replacement as a StatusOr<std::string>.
   template <typename NewPayload>
   Status ChangePayloads(LogIndex index, std::span<const PointId> ids, const NewPayload& new_payload,

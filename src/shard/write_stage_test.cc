@@ -132,18 +132,18 @@ TEST_F(WriteStageTest, EntryLimitsTotalSizeOfChangedPayloads) {
 
 TEST_F(WriteStageTest, RejectedWriteRollsBackToPreviousEntryInBatch) {
   const std::vector<PointId> ids = Ids(100);
-  std::vector<PointId> more = ids;
-  more.emplace_back(1000);
+  std::vector<PointId> extended_ids = ids;
+  extended_ids.emplace_back(1000);
   ASSERT_TRUE(Write(Points(51, 50, Text('s', 10))).ok());
   const auto outcomes = WriteTogether({
       Points(1, 60, Text('a', 10)),
-      SetPayload{more, R"({"b":1})"},
+      SetPayload{extended_ids, R"({"b":1})"},
       SetPayload{ids, R"({"b":2})"},
-      OverwritePayload{more, "{}"},
+      OverwritePayload{extended_ids, "{}"},
       DeletePoints{{PointId(70), PointId(30)}},
       DeletePayloadKeys{ids, {"a"}},
       UpsertPoints{{{PointId(30), {}, Text('v', 10)}}},
-      ClearPayload{more},
+      ClearPayload{extended_ids},
       SetPayload{{PointId(30), PointId(71)}, R"({"c":3})"},
   });
   ASSERT_EQ(outcomes.size(), 9u);
@@ -269,11 +269,11 @@ TEST_F(WriteStageTest, DiskFullBetweenBatchesLosesNoResults) {
   EXPECT_EQ(ReasonOf(ApplyLog(first, last().value()).status()), Reason::kDiskFull);
   disk_.SetFull(false);
   Mutex mutex;
-  CondVar never;
+  CondVar never_notified;
   MutexLock lock(mutex);
   while (!shard_->StoreHealth().ok()) {
     shard_->Tick();
-    never.WaitFor(mutex, std::chrono::milliseconds(20));
+    never_notified.WaitFor(mutex, std::chrono::milliseconds(20));
   }
   const auto applied = ApplyLog(first, last().value());
   ASSERT_TRUE(applied.ok()) << applied.status();

@@ -191,8 +191,8 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   rocks.listeners.push_back(database->listener_);
 
   if (options.create_if_missing) {
-    const rocksdb::Status made = shared.env_->CreateDirIfMissing(options.dir);
-    if (!made.ok()) return FromRocksStatus(made, options.dir);
+    const rocksdb::Status create_status = shared.env_->CreateDirIfMissing(options.dir);
+    if (!create_status.ok()) return FromRocksStatus(create_status, options.dir);
   }
   // Check first, because RocksDB would create the directory before noticing that there is no
   // database.
@@ -241,9 +241,9 @@ Database::~Database() {
 }
 
 rocksdb::ColumnFamilyDescriptor Database::Describe(Family family) const {
-  const FamilyOptions& described = options_.families[family];
-  return {family == 0 ? rocksdb::kDefaultColumnFamilyName : described.name,
-          ToRocksOptions(described, resources_->block_cache_)};
+  const FamilyOptions& family_options = options_.families[family];
+  return {family == 0 ? rocksdb::kDefaultColumnFamilyName : family_options.name,
+          ToRocksOptions(family_options, resources_->block_cache_)};
 }
 
 std::vector<Family> Database::FamiliesToOpen(const rocksdb::DBOptions& rocks) const {
@@ -291,9 +291,10 @@ Status Database::CreateMissingFamilies() {
     missing.push_back(family);
     descriptors.push_back(Describe(family));
   }
-  std::vector<rocksdb::ColumnFamilyHandle*> made;
-  const rocksdb::Status status = db_->CreateColumnFamilies(descriptors, &made);
-  SetHandles(missing, made);  // After an error, `made` holds the families created before it.
+  std::vector<rocksdb::ColumnFamilyHandle*> new_handles;
+  const rocksdb::Status status = db_->CreateColumnFamilies(descriptors, &new_handles);
+  SetHandles(missing,
+             new_handles);  // After an error, `new_handles` holds the families created before it.
   return FromRocks(status);
 }
 
@@ -348,9 +349,10 @@ StatusOr<bool> Database::Get(Family family, std::string_view key, PinnedValue* v
   rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   if (handle == nullptr) return false;
   const auto* snapshot = options.snapshot == nullptr ? nullptr : options.snapshot->snapshot_;
-  const rocksdb::Status got = db_->Get(ToRocks(options, snapshot), handle, ToSlice(key), value);
-  if (got.IsNotFound()) return false;
-  if (!got.ok()) return FromRocks(got);
+  const rocksdb::Status rocks_status =
+      db_->Get(ToRocks(options, snapshot), handle, ToSlice(key), value);
+  if (rocks_status.IsNotFound()) return false;
+  if (!rocks_status.ok()) return FromRocks(rocks_status);
   return true;
 }
 
@@ -413,8 +415,8 @@ StatusOr<std::vector<StoredFile>> Database::ListFiles() const {
   options.include_checksum_info = true;
   options.wal_size_for_flush = std::numeric_limits<uint64_t>::max();  // Never flush.
   std::vector<rocksdb::LiveFileStorageInfo> infos;
-  const rocksdb::Status listed = db_->GetLiveFilesStorageInfo(options, &infos);
-  if (!listed.ok()) return FromRocks(listed);
+  const rocksdb::Status list_status = db_->GetLiveFilesStorageInfo(options, &infos);
+  if (!list_status.ok()) return FromRocks(list_status);
   std::vector<StoredFile> files;
   for (rocksdb::LiveFileStorageInfo& info : infos) {
     if (info.file_type != rocksdb::kTableFile && info.file_type != rocksdb::kBlobFile) continue;
@@ -466,11 +468,11 @@ Status Database::CheckFiles() const {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<StoredFile> files, ListFiles());
   for (const StoredFile& file : files) {
     uint64_t size_bytes = 0;
-    const rocksdb::Status got = db_->GetEnv()->GetFileSize(file.path, &size_bytes);
-    if (got.IsNotFound() || got.IsPathNotFound()) {
+    const rocksdb::Status rocks_status = db_->GetEnv()->GetFileSize(file.path, &size_bytes);
+    if (rocks_status.IsNotFound() || rocks_status.IsPathNotFound()) {
       return Corruption(fmt::format("database {}: {} is missing", options_.dir, file.path));
     }
-    if (!got.ok()) return FromRocks(got);
+    if (!rocks_status.ok()) return FromRocks(rocks_status);
     if (size_bytes != file.size_bytes) {
       return Corruption(fmt::format("database {}: {} has {} bytes, expected {}", options_.dir,
                                     file.path, size_bytes, file.size_bytes));
@@ -583,8 +585,8 @@ Status Database::Resume() {
 
 StatusOr<uint64_t> Database::FreeBytes() const {
   uint64_t free_bytes = 0;
-  const rocksdb::Status got = db_->GetEnv()->GetFreeSpace(options_.dir, &free_bytes);
-  if (!got.ok()) return FromRocks(got);
+  const rocksdb::Status rocks_status = db_->GetEnv()->GetFreeSpace(options_.dir, &free_bytes);
+  if (!rocks_status.ok()) return FromRocks(rocks_status);
   return free_bytes;
 }
 

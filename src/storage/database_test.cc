@@ -57,16 +57,16 @@ class DatabaseTest : public ::testing::Test {
 
   static std::string Read(Database& db, Family family, std::string_view key,
                           const ReadOptions& options = {}) {
-    auto got = db.Get(family, key, options);
-    EXPECT_TRUE(got.ok()) << got.status();
-    return got->value_or("<none>");
+    auto result = db.Get(family, key, options);
+    EXPECT_TRUE(result.ok()) << result.status();
+    return result->value_or("<none>");
   }
 
   static void Wait(std::chrono::milliseconds time) {
     Mutex mutex;
-    CondVar never;
+    CondVar never_notified;
     MutexLock lock(mutex);
-    never.WaitFor(mutex, time);
+    never_notified.WaitFor(mutex, time);
   }
 
   TempDir dir_;
@@ -99,19 +99,19 @@ TEST_F(DatabaseTest, BatchSupportsValueAtAndSavePoints) {
   const auto one = batch.Put(kMeta, "one", "1");
   const auto empty = batch.Put(kRecords, "empty", "");
   const std::string_view parts[] = {"a", large, "", "z"};
-  const auto parted = batch.Put(kVectors, std::string(300, 'k'), parts);
+  const auto multipart_put = batch.Put(kVectors, std::string(300, 'k'), parts);
   batch.SetSavePoint();
   batch.SetSavePoint();
-  const auto again = batch.Put(kMeta, "one", "2");
+  const auto second_put = batch.Put(kMeta, "one", "2");
   batch.Delete(kRecords, "empty");
-  EXPECT_EQ(batch.ValueAt(again), "2");
+  EXPECT_EQ(batch.ValueAt(second_put), "2");
   batch.DropSavePoint();
   batch.RollBackToSavePoint();
   batch.SetSavePoint();
   batch.RollBackToSavePoint();
   EXPECT_EQ(batch.ValueAt(one), "1");
   EXPECT_EQ(batch.ValueAt(empty), "");
-  EXPECT_EQ(batch.ValueAt(parted), "a" + large + "z");
+  EXPECT_EQ(batch.ValueAt(multipart_put), "a" + large + "z");
   const auto last = batch.Put(kMeta, "last", "9");
   EXPECT_EQ(batch.ValueAt(last), "9");
   ASSERT_TRUE(db->Write(batch).ok());

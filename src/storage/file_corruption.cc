@@ -66,10 +66,10 @@ std::string DescribeBlobFile(const StoredFile& file, rocksdb::Env* env) {
   std::string buffer;
   const auto read = [&](uint64_t offset, uint64_t bytes) {
     buffer.resize(bytes);
-    rocksdb::Slice got;
-    status = stream->Read(offset, bytes, &got, buffer.data());
-    return status.ok() && got.size() == bytes ? std::string_view(got.data(), got.size())
-                                              : std::string_view();
+    rocksdb::Slice chunk;
+    status = stream->Read(offset, bytes, &chunk, buffer.data());
+    return status.ok() && chunk.size() == bytes ? std::string_view(chunk.data(), chunk.size())
+                                                : std::string_view();
   };
   for (uint64_t offset = kBlobFileHeaderBytes; offset + kBlobRecordHeaderBytes <= end;) {
     const std::string header(read(offset, kBlobRecordHeaderBytes));

@@ -95,16 +95,16 @@ StatusOr<uint64_t> FileScrub::ReadNextChunk() {
   // A direct read must be aligned at both ends, so always request a full buffer and accept a short
   // read at the end of the file. This also keeps offset_ aligned.
   const StoredFile& stored = files_[next_];
-  rocksdb::Slice got;
-  const rocksdb::Status read = file_->Read(offset_, kReadBytes, &got, buffer_.get());
+  rocksdb::Slice chunk;
+  const rocksdb::Status read = file_->Read(offset_, kReadBytes, &chunk, buffer_.get());
   if (!read.ok()) return database_.FromRocks(read);
   const uint64_t expected_bytes = std::min<uint64_t>(kReadBytes, stored.size_bytes - offset_);
-  if (got.size() != expected_bytes) {
+  if (chunk.size() != expected_bytes) {
     return Corruption(fmt::format("database {}: {} has {} bytes at offset {}, expected {}",
-                                  database_.dir(), stored.path, got.size(), offset_,
+                                  database_.dir(), stored.path, chunk.size(), offset_,
                                   expected_bytes));
   }
-  checksum_->Update(got.data(), got.size());
+  checksum_->Update(chunk.data(), chunk.size());
   offset_ += expected_bytes;
   return expected_bytes;
 }

@@ -88,16 +88,16 @@ class Purger {
     });
   }
 
-  // Compacts the key range of each run of adjacent tables that satisfy `is_wanted`.
+  // Compacts the key range of each run of adjacent tables that satisfy `should_rewrite`.
   template <typename IsWanted>
-  Status RewriteTables(const rocksdb::ColumnFamilyMetaData& files, const IsWanted& is_wanted) {
+  Status RewriteTables(const rocksdb::ColumnFamilyMetaData& files, const IsWanted& should_rewrite) {
     for (const rocksdb::LevelMetaData& level : files.levels) {
       const std::vector<rocksdb::SstFileMetaData>& tables = level.files;
       for (auto end = tables.begin(); end != tables.end();) {
-        const auto begin = std::find_if(end, tables.end(), is_wanted);
+        const auto begin = std::find_if(end, tables.end(), should_rewrite);
         if (begin == tables.end()) break;
         // The tables of level 0 are not in key order.
-        end = level.level == 0 ? begin + 1 : std::find_if_not(begin, tables.end(), is_wanted);
+        end = level.level == 0 ? begin + 1 : std::find_if_not(begin, tables.end(), should_rewrite);
         const rocksdb::Slice first(begin->smallestkey);
         const rocksdb::Slice last((end - 1)->largestkey);
         VECTRON_RETURN_IF_ERROR(Convert(db_->CompactRange(options_, family_, &first, &last)));
@@ -113,13 +113,13 @@ class Purger {
     const uint64_t table_bytes = std::min(files.size, 2 * kCompactionBytesMax);
     // Include a margin, because a compaction that runs out of space stops all writes to the
     // database.
-    const uint64_t needed = (table_bytes + blob_bytes) / 4 * 5;
+    const uint64_t required_bytes = (table_bytes + blob_bytes) / 4 * 5;
     uint64_t free_bytes = 0;
     VECTRON_RETURN_IF_ERROR(Convert(db_->GetEnv()->GetFreeSpace(db_->GetName(), &free_bytes)));
-    if (free_bytes >= needed) return free_bytes - needed;
+    if (free_bytes >= required_bytes) return free_bytes - required_bytes;
     return MakeError(Reason::kDiskFull,
                      fmt::format("compacting {} needs {} free bytes, the disk has {}",
-                                 db_->GetName(), needed, free_bytes));
+                                 db_->GetName(), required_bytes, free_bytes));
   }
 
   rocksdb::ColumnFamilyMetaData Files() const {

@@ -29,8 +29,8 @@ TEST_F(AdmissionControlTest, DelaysBeforeRejecting) {
   EXPECT_EQ(ReasonOf(admission.DelayOf(1, kNoDeadline).status()), Reason::kOverloaded);
   EXPECT_EQ(ReasonOf(admission.DelayOf(7, kNoDeadline).status()), Reason::kOverloaded);
   // The delay would exceed the deadline.
-  const Deadline soon = SystemClock().Now() + milliseconds(50);
-  EXPECT_EQ(ReasonOf(admission.DelayOf(0.9, soon).status()), Reason::kOverloaded);
+  const Deadline short_deadline = SystemClock().Now() + milliseconds(50);
+  EXPECT_EQ(ReasonOf(admission.DelayOf(0.9, short_deadline).status()), Reason::kOverloaded);
 }
 
 TEST_F(AdmissionControlTest, DelayedWritesAreBoundedInCountAndBytes) {

@@ -248,10 +248,10 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   // reported.
   request.map_version = environment_.lifecycle->map_version();
   for (const HostedShardPtr& hosted : environment_.table->All()) {
-    const auto known = summary.find(hosted->info.id);
-    if (known == summary.end()) continue;  // just added; reported in the next heartbeat
-    request.replicas.push_back(ReportOf(*hosted, known->second));
-    request.has_resource_alarm |= known->second.is_stalled;
+    const auto previous = summary.find(hosted->info.id);
+    if (previous == summary.end()) continue;  // just added; reported in the next heartbeat
+    request.replicas.push_back(ReportOf(*hosted, previous->second));
+    request.has_resource_alarm |= previous->second.is_stalled;
   }
   for (const ShardLifecycle::Failure& failure : environment_.lifecycle->Failures()) {
     cluster::ReplicaReport& report = request.replicas.emplace_back();
@@ -278,12 +278,12 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
     if (self->stopped_) return;
     if (response.ok()) {
       if (self->has_unreported_changes_) self->InspectSoon();
-      const uint64_t known = self->environment_.lifecycle->map_version();
+      const uint64_t local_version = self->environment_.lifecycle->map_version();
       const uint64_t before = std::exchange(self->newest_map_version_, response->map_version);
-      if (response->map_version <= known) {
+      if (response->map_version <= local_version) {
         self->map_is_fresh_until_ =
             self->heartbeat_sent_ + kFreshHeartbeats * self->options_.heartbeat;
-      } else if (known != 0 && known < before) {
+      } else if (local_version != 0 && local_version < before) {
         // The node that serves the watch may have been removed from placement without noticing.
         self->CatchUp();
       }

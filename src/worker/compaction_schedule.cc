@@ -19,8 +19,8 @@ constexpr double kLargeFraction = 0.2;
 
 // Returns the garbage fraction of the vectors or of the store, whichever is larger.
 double GarbageFraction(const CompactionSchedule::Observed& replica) {
-  const auto fraction = [](uint64_t part, uint64_t whole) {
-    return static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(whole, 1));
+  const auto fraction = [](uint64_t part, uint64_t total) {
+    return static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(total, 1));
   };
   const shard::Garbage& garbage = replica.garbage;
   return std::max(fraction(garbage.vector_count, garbage.vector_count + replica.vector_count),
@@ -38,11 +38,11 @@ bool CompactionSchedule::IsDue(const Observed& replica, TimePoint now, Duration 
   const bool frees_much =
       replica.store_bytes >= kSmallStoreBytes && GarbageFraction(replica) >= kLargeFraction;
   if (replica.is_memory_full || frees_much) {
-    const Duration quiet = replica.is_memory_full ? kQuietTimeWhenFull : kQuietTime;
-    return now - last_grown_ >= quiet || waited >= kDelay;
+    const Duration quiet_time = replica.is_memory_full ? kQuietTimeWhenFull : kQuietTime;
+    return now - last_grown_ >= quiet_time || waited >= kDelay;
   }
-  const std::chrono::seconds paced(replica.store_bytes / kRewrittenBytesPerSecond);
-  return waited >= kDelay && waited >= paced;
+  const std::chrono::seconds rewrite_time(replica.store_bytes / kRewrittenBytesPerSecond);
+  return waited >= kDelay && waited >= rewrite_time;
 }
 
 }  // namespace vectron::worker

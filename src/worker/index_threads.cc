@@ -48,15 +48,15 @@ void IndexThreads::Run(size_t first) {
   const std::chrono::milliseconds sleep_max = thread_count_ * kSleepMax;
   std::chrono::milliseconds sleep = kSleepMin;
   while (!stop_) {
-    bool worked = false;
+    bool made_progress = false;
     {
       const std::vector<HostedShardPtr> shards = table_->All();
       for (size_t i = 0; i < shards.size() && !stop_; ++i) {
         const HostedShardPtr& hosted = shards[(first + i) % shards.size()];
-        worked |= hosted->shard->DoIndexWork(kVectorsPerBatch);
+        made_progress |= hosted->shard->DoIndexWork(kVectorsPerBatch);
       }
     }
-    if (worked) {
+    if (made_progress) {
       sleep = kSleepMin;
       continue;
     }

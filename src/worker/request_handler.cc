@@ -151,10 +151,10 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
         set->kind == ChangeIdSet::Kind::kReplace || set->kind == ChangeIdSet::Kind::kAdd;
     return grows ? DiskSpaceUse::kGrowth : DiskSpaceUse::kRemoval;
   }
-  const bool removes =
+  const bool is_deletion =
       std::holds_alternative<DeletePoints>(op) || std::holds_alternative<DeleteVectors>(op) ||
       std::holds_alternative<DeletePayloadKeys>(op) || std::holds_alternative<ClearPayload>(op);
-  return removes ? DiskSpaceUse::kRemoval : DiskSpaceUse::kGrowth;
+  return is_deletion ? DiskSpaceUse::kRemoval : DiskSpaceUse::kGrowth;
 }
 
 // Returns the memory that a write's points and sparse indices need, if each index is a new term.
@@ -246,9 +246,9 @@ Status RequestHandler::TranslateGroupError(const Status& status, ShardId shard) 
 }
 
 void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> done) {
-  RequestTracker::Ticket entered = environment_.tracker->Enter();
-  const bool is_open = static_cast<bool>(entered);
-  auto finish = Counted(Operation::kWrite, std::move(entered), std::move(done));
+  RequestTracker::Ticket ticket = environment_.tracker->Enter();
+  const bool is_open = static_cast<bool>(ticket);
+  auto finish = Counted(Operation::kWrite, std::move(ticket), std::move(done));
   if (!is_open) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
@@ -340,11 +340,11 @@ std::optional<LogIndex> RequestHandler::TryGetReadIndex(const HostedShard& hoste
   if (request.read.consistency == Consistency::kLinearizable) {
     return environment_.host->TryReadIndex(hosted.group());
   }
-  const LogIndex served = ServedIndex(*hosted.shard, request);
-  if (request.read.consistency == Consistency::kSession && served < request.read.min_index) {
+  const LogIndex served_index = ServedIndex(*hosted.shard, request);
+  if (request.read.consistency == Consistency::kSession && served_index < request.read.min_index) {
     return std::nullopt;
   }
-  return served;
+  return served_index;
 }
 
 void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const cluster::ReadOptions& read,
@@ -487,12 +487,12 @@ void RequestHandler::Search(cluster::SearchRequest request,
     response.results.reserve(r.queries.size());
     shard::ReadLimits limits = {.bytes_max = bytes_max};
     MemoryCharge memory;
-    const bool explains =
+    const bool has_explain =
         std::any_of(r.queries.begin(), r.queries.end(),
                     [](const SearchQuery& query) { return query.params.explain(); });
     for (const SearchQuery& query : r.queries) {
       SearchExplanation* const explanation =
-          explains ? &response.explanations.emplace_back() : nullptr;
+          has_explain ? &response.explanations.emplace_back() : nullptr;
       limits.ef = EfOf(*hosted.collection, r, query);
       VECTRON_ASSIGN_OR_RETURN(auto hits, shard.Search(query, r.select, limits, explanation));
       for (const ScoredRecord& hit : hits) {
@@ -585,9 +585,9 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
 }
 
 void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) {
-  RequestTracker::Ticket entered = environment_.tracker->Enter();
-  const bool is_open = static_cast<bool>(entered);
-  auto finish = Counted(Operation::kMark, std::move(entered), std::move(done));
+  RequestTracker::Ticket ticket = environment_.tracker->Enter();
+  const bool is_open = static_cast<bool>(ticket);
+  auto finish = Counted(Operation::kMark, std::move(ticket), std::move(done));
   if (!is_open) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
@@ -617,9 +617,9 @@ Deadline RequestHandler::CatchUpDeadline(const cluster::ReadOptions& read) const
 
 void RequestHandler::Compact(cluster::CompactRequest request,
                              Callback<cluster::CompactResult> done) {
-  RequestTracker::Ticket entered = environment_.tracker->Enter();
-  const bool is_open = static_cast<bool>(entered);
-  auto finish = Counted(Operation::kCompact, std::move(entered), std::move(done));
+  RequestTracker::Ticket ticket = environment_.tracker->Enter();
+  const bool is_open = static_cast<bool>(ticket);
+  auto finish = Counted(Operation::kCompact, std::move(ticket), std::move(done));
   if (!is_open) return finish(ShuttingDown());
   const StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
@@ -634,9 +634,9 @@ void RequestHandler::Compact(cluster::CompactRequest request,
 }
 
 void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) {
-  RequestTracker::Ticket entered = environment_.tracker->Enter();
-  const bool is_open = static_cast<bool>(entered);
-  auto finish = Counted(Operation::kVerify, std::move(entered), std::move(done));
+  RequestTracker::Ticket ticket = environment_.tracker->Enter();
+  const bool is_open = static_cast<bool>(ticket);
+  auto finish = Counted(Operation::kVerify, std::move(ticket), std::move(done));
   if (!is_open) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());

@@ -58,7 +58,7 @@ class RequestTracker : public std::enable_shared_from_this<RequestTracker> {
     while (count_ > 0) {
       const TimePoint now = clock.Now();
       if (now >= deadline) return false;
-      ended_.WaitFor(mutex_, std::min<Duration>(deadline - now, std::chrono::seconds(1)));
+      drained_.WaitFor(mutex_, std::min<Duration>(deadline - now, std::chrono::seconds(1)));
     }
     return true;
   }
@@ -66,11 +66,11 @@ class RequestTracker : public std::enable_shared_from_this<RequestTracker> {
  private:
   void Leave() {
     MutexLock lock(mutex_);
-    if (--count_ == 0) ended_.NotifyAll();
+    if (--count_ == 0) drained_.NotifyAll();
   }
 
   mutable Mutex mutex_;
-  CondVar ended_;
+  CondVar drained_;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   size_t count_ ABSL_GUARDED_BY(mutex_) = 0;
 };

@@ -36,14 +36,14 @@ void Scrubber::Tick() {
 HostedShardPtr Scrubber::Choose(TimePoint now) {
   const std::vector<HostedShardPtr> all = table_->All();
   std::map<ShardId, Schedule> schedules;
-  HostedShardPtr chosen;
+  HostedShardPtr selected;
   const Schedule* best = nullptr;
   for (const HostedShardPtr& hosted : all) {
-    const auto known = schedules_.find(hosted->info.id);
+    const auto it = schedules_.find(hosted->info.id);
     const Schedule& schedule =
         schedules
-            .emplace(hosted->info.id, known != schedules_.end()
-                                          ? known->second
+            .emplace(hosted->info.id, it != schedules_.end()
+                                          ? it->second
                                           : Schedule{now + options_.first_delay, {}, false, {}})
             .first->second;
     // Finish a pass in progress before starting another.
@@ -51,15 +51,15 @@ HostedShardPtr Scrubber::Choose(TimePoint now) {
     if (best == nullptr || schedule.is_in_progress > best->is_in_progress ||
         (schedule.is_in_progress == best->is_in_progress && schedule.due < best->due)) {
       best = &schedule;
-      chosen = hosted;
+      selected = hosted;
     }
   }
   schedules_ = std::move(schedules);
-  if (chosen == nullptr) return nullptr;
-  Schedule& schedule = schedules_.at(chosen->info.id);
+  if (selected == nullptr) return nullptr;
+  Schedule& schedule = schedules_.at(selected->info.id);
   if (!schedule.is_in_progress) schedule.begun = now;
   schedule.is_in_progress = true;
-  return chosen;
+  return selected;
 }
 
 void Scrubber::Read(const HostedShardPtr& hosted, uint64_t bytes_max) {

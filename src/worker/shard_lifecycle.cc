@@ -205,7 +205,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
 void ShardLifecycle::RemoveFromTable(const ReplicaKey& key) {
   const HostedShardPtr hosted = environment_.table->Find(key.shard);
   VECTRON_CHECK(hosted != nullptr && hosted->replica == key.replica);
-  leaving_[key] = hosted->shard;
+  leaving_shards_[key] = hosted->shard;
   environment_.table->Remove(key.shard);
 }
 
@@ -244,11 +244,11 @@ void ShardLifecycle::Open(const ReplicaKey& key, const DesiredState& desired) {
 
 Status ShardLifecycle::CheckLocalState(const ReplicaKey& key, const DesiredState& desired,
                                        bool has_log) const {
-  const std::string here = cluster_id();
+  const std::string local_cluster = cluster_id();
   VECTRON_ASSIGN_OR_RETURN(const std::string cluster, directories_.ClusterOf(key));
-  if (!cluster.empty() && cluster != here) {
+  if (!cluster.empty() && cluster != local_cluster) {
     return Corruption(fmt::format("{} belongs to cluster {}, but this is cluster {}",
-                                  directories_.PathOf(key), cluster, here));
+                                  directories_.PathOf(key), cluster, local_cluster));
   }
   if (has_log) return OkStatus();  // Shard::Open checks the rest
   if (!cluster.empty()) {
@@ -412,9 +412,9 @@ void ShardLifecycle::DeleteLog(const ReplicaKey& key) {
 }
 
 bool ShardLifecycle::IsInUse(const ReplicaKey& key) {
-  const auto leaving = leaving_.find(key);
-  if (leaving != leaving_.end() && !leaving->second.expired()) return true;
-  leaving_.erase(key);
+  const auto leaving = leaving_shards_.find(key);
+  if (leaving != leaving_shards_.end() && !leaving->second.expired()) return true;
+  leaving_shards_.erase(key);
   return false;
 }
 

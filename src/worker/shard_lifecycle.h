@@ -189,7 +189,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
       ABSL_GUARDED_BY(mutex_);  // This node's tombstones only.
   Entries entries_ ABSL_GUARDED_BY(mutex_);
   // Shards that were removed from the table but may still be in use by requests.
-  std::map<ReplicaKey, std::weak_ptr<shard::Shard>> leaving_ ABSL_GUARDED_BY(mutex_);
+  std::map<ReplicaKey, std::weak_ptr<shard::Shard>> leaving_shards_ ABSL_GUARDED_BY(mutex_);
   ThreadPool pool_;  // Declared last because its tasks use the other members.
 };
 

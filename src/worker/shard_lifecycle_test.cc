@@ -217,10 +217,10 @@ TEST_F(ShardLifecycleTest, ShardMissingFromMapIsLeftUntouched) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
-  testing::FakePlacement forgetful;
-  forgetful.SetCollections({Collection("b", {17})});
+  testing::FakePlacement empty_fake;
+  empty_fake.SetCollections({Collection("b", {17})});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
-  worker_ = *Worker::Start(options_, {&SystemClock(), host_.get(), &forgetful, &metrics_});
+  worker_ = *Worker::Start(options_, {&SystemClock(), host_.get(), &empty_fake, &metrics_});
   ASSERT_TRUE(WaitUntil([&] { return worker_->Ready().ok(); })) << worker_->Ready();
   EXPECT_EQ(ReasonOf(Count(16).status()), Reason::kShardNotFound);
   EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));
@@ -274,8 +274,8 @@ TEST_F(ShardLifecycleTest, ReplicaWithoutLogIsReplacedNotRecreated) {
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
   {
-    consensus::FakeHost forgetful(kNode, disk_);
-    ASSERT_TRUE(forgetful.DestroyGroup(GroupOf(ShardId(16))).ok());
+    consensus::FakeHost empty_fake(kNode, disk_);
+    ASSERT_TRUE(empty_fake.DestroyGroup(GroupOf(ShardId(16))).ok());
   }
   StartWorker();
   ASSERT_TRUE(WaitUntil([&] { return ReasonOf(worker_->Ready()) == Reason::kCorruption; }));
@@ -302,9 +302,9 @@ TEST_F(ShardLifecycleTest, ReplicaWithoutLogIsReplacedNotRecreated) {
 }
 
 TEST_F(ShardLifecycleTest, MemberWithoutLocalDataIsNotRecreated) {
-  cluster::CollectionInfo known = Collection("a", {16});
-  known.shards[0].epoch.conf_version = 2;
-  placement_.SetCollections({known});
+  cluster::CollectionInfo collection = Collection("a", {16});
+  collection.shards[0].epoch.conf_version = 2;
+  placement_.SetCollections({collection});
   StartWorker();
   ASSERT_TRUE(WaitUntil([&] { return ReasonOf(worker_->Ready()) == Reason::kCorruption; }));
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));

@@ -233,8 +233,9 @@ Status WorkerImpl::Settled() const {
     // The shard is either served by other replicas or needs more than this node to recover.
     if (hosted->info.replicas.size() > 1) continue;
     // A group that has stopped is soon removed from the table, and then ignored.
-    const Status serving = Check(*hosted);
-    if (!serving.ok()) return MakeError(Reason::kUnavailable, std::string(serving.message()));
+    const Status serving_status = Check(*hosted);
+    if (!serving_status.ok())
+      return MakeError(Reason::kUnavailable, std::string(serving_status.message()));
   }
   return OkStatus();
 }

@@ -47,15 +47,16 @@ WorkerMetrics::WorkerMetrics(MetricsRegistry* registry)
   }
 }
 
-void WorkerMetrics::OnRequest(Operation operation, const Status& status, Duration took) {
+void WorkerMetrics::OnRequest(Operation operation, const Status& status, Duration latency) {
   const Reason reason = status.ok() ? Reason::kNone : ReasonOf(status);
   CounterOf(operation, reason).Increment();
-  latencies_[static_cast<size_t>(operation)]->Observe(std::chrono::duration<double>(took).count());
+  latencies_[static_cast<size_t>(operation)]->Observe(
+      std::chrono::duration<double>(latency).count());
 }
 
 prometheus::Counter& WorkerMetrics::CounterOf(Operation operation, Reason reason) {
   auto& place = counters_[static_cast<size_t>(operation)][static_cast<size_t>(reason)];
-  if (prometheus::Counter* known = place.load(std::memory_order_acquire)) return *known;
+  if (prometheus::Counter* cached = place.load(std::memory_order_acquire)) return *cached;
   // A race is harmless because Add returns the same counter for the same labels.
   prometheus::Counter& counter = requests_.Add(
       {{"operation", NameOf(operation)},

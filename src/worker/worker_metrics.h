@@ -36,7 +36,7 @@ class WorkerMetrics {
  public:
   explicit WorkerMetrics(MetricsRegistry* registry);
 
-  void OnRequest(Operation operation, const Status& status, Duration took);
+  void OnRequest(Operation operation, const Status& status, Duration latency);
 
   struct Sources {
     const ShardTable& table;

@@ -32,13 +32,13 @@ TEST_F(WorkerTest, WritesAreImmediatelyReadable) {
   Select all;
   all.payload = all.vectors = true;
   const std::vector<PointId> ids = {PointId(uint64_t{3}), PointId(uint64_t{9})};
-  const auto got = SyncCall<cluster::GetResponse>([&](auto done) {
+  const auto response = SyncCall<cluster::GetResponse>([&](auto done) {
     worker_->Get({RouteTo(16), {}, ids, all}, std::move(done));
   });
-  ASSERT_TRUE(got.ok()) << got.status();
-  ASSERT_EQ(got->records.size(), 1u);
-  EXPECT_EQ(got->records[0].payload, "{\"id\":1}");
-  EXPECT_EQ(got->records[0].vectors, MakePoint(3).vectors);
+  ASSERT_TRUE(response.ok()) << response.status();
+  ASSERT_EQ(response->records.size(), 1u);
+  EXPECT_EQ(response->records[0].payload, "{\"id\":1}");
+  EXPECT_EQ(response->records[0].vectors, MakePoint(3).vectors);
 
   const auto page = SyncCall<cluster::ScrollResponse>([&](auto done) {
     worker_->Scroll({RouteTo(16), {}, {PointId(uint64_t{2}), 1}, {}}, std::move(done));
@@ -107,20 +107,20 @@ TEST_F(WorkerTest, RoutesAreChecked) {
 
   // Each id belongs to one shard. Any other shard rejects the whole batch.
   const HashRange first = SplitHashSpace(2)[0];
-  std::vector<Point> mine;
+  std::vector<Point> owned_points;
   std::vector<Point> others;
   for (uint64_t id = 0; id < 40; ++id) {
-    (first.Contains(PointId(id).RingHash()) ? mine : others).push_back(MakePoint(id));
+    (first.Contains(PointId(id).RingHash()) ? owned_points : others).push_back(MakePoint(id));
   }
-  ASSERT_TRUE(Upsert(16, mine).ok());
-  EXPECT_EQ(ReasonOf(Upsert(16, {mine[0], others[0]}).status()), Reason::kStaleEpoch);
+  ASSERT_TRUE(Upsert(16, owned_points).ok());
+  EXPECT_EQ(ReasonOf(Upsert(16, {owned_points[0], others[0]}).status()), Reason::kStaleEpoch);
   EXPECT_EQ(ReasonOf(Write({RouteTo(16), {}, DeletePoints{{others[0].id}}, kNoDeadline}).status()),
             Reason::kStaleEpoch);
-  const auto got = SyncCall<cluster::GetResponse>([&](auto done) {
+  const auto response = SyncCall<cluster::GetResponse>([&](auto done) {
     worker_->Get({RouteTo(16), {}, {others[0].id}, {}}, std::move(done));
   });
-  EXPECT_EQ(ReasonOf(got.status()), Reason::kStaleEpoch);
-  EXPECT_EQ(*Count(16), mine.size());
+  EXPECT_EQ(ReasonOf(response.status()), Reason::kStaleEpoch);
+  EXPECT_EQ(*Count(16), owned_points.size());
   EXPECT_EQ(*Count(17), 0u);
 }
 
@@ -441,8 +441,8 @@ TEST_F(WorkerTest, CancelledSearchesStop) {
   for (uint64_t id = 0; id < 10'000; ++id) points.push_back(MakePoint(id));
   ASSERT_TRUE(Upsert(16, points).ok());
   // The first search is slow, and the second is queued behind it.
-  std::atomic<bool> first_gone = false;
-  std::atomic<bool> second_gone = false;
+  std::atomic<bool> first_cancelled = false;
+  std::atomic<bool> second_cancelled = false;
   SearchQuery query;
   query.vector = {0, 1, 0, 1};
   query.params.set_exact(true);
@@ -453,13 +453,13 @@ TEST_F(WorkerTest, CancelledSearchesStop) {
     cancelled_count += ReasonOf(response.status()) == Reason::kCancelled ? 1 : 0;
     ++completed_count;
   };
-  request.read.cancelled = &first_gone;
+  request.read.cancelled = &first_cancelled;
   worker_->Search(request, count);
-  request.read.cancelled = &second_gone;
+  request.read.cancelled = &second_cancelled;
   worker_->Search(request, count);
   EXPECT_EQ(completed_count, 0);
-  second_gone = true;
-  first_gone = true;
+  second_cancelled = true;
+  first_cancelled = true;
   ASSERT_TRUE(WaitUntil([&] { return completed_count == 2; }));
   EXPECT_EQ(cancelled_count, 2);
   // A search that is already cancelled does not start.

@@ -29,8 +29,10 @@ def test_all_nodes_change_addresses_at_once(cluster, make_collection):
     assert [get(node, 1) for node in cluster.nodes] == [11] * 3
     put(cluster.nodes[2], 1, 12)
     cluster.wait_healthy()
-    known = [node["internal_address"] for node in cluster.nodes[0].admin("status")["workers"]]
-    assert sorted(known) == sorted(moved.values())
+    known_addresses = [
+        node["internal_address"] for node in cluster.nodes[0].admin("status")["workers"]
+    ]
+    assert sorted(known_addresses) == sorted(moved.values())
 
 
 def swap_internal_addresses(one, other):
@@ -128,8 +130,8 @@ def test_copy_starts_only_as_a_separate_cluster(cluster, make_collection, make_s
     copies[1].kill9()
     assert copies[0].http("DELETE", f"/collections/{workload.COLLECTION}?timeout=2")[0] != 200
     assert [get(node, 1) for node in running] == ["backup"] * 2
-    known = [node["internal_address"] for node in running[0].admin("status")["workers"]]
-    assert sorted(known) == sorted(node.internal_address for node in cluster.nodes)
+    known_addresses = [node["internal_address"] for node in running[0].admin("status")["workers"]]
+    assert sorted(known_addresses) == sorted(node.internal_address for node in cluster.nodes)
 
 
 def test_outdated_copy_of_a_data_directory_is_rejected(cluster, make_collection, tmp_path):

@@ -240,22 +240,22 @@ class Generator(random.Random):
     def write(self):
         """(operation name, body)"""
         ids = self.sample(range(POINT_COUNT), 15)
-        some = {"filter": {"must": [{"has_id": ids}, self.filter()]}}
+        selection = {"filter": {"must": [{"has_id": ids}, self.filter()]}}
         field = self.choice(self._fields)
         return self.choice(
             [
                 ("upsert", {"points": [*map(self.point, ids)], "update_filter": self.filter()}),
-                ("set_payload", some | {"payload": {field: self.value(field)}}),
+                ("set_payload", selection | {"payload": {field: self.value(field)}}),
                 (
                     "set_payload",
-                    some
+                    selection
                     | {
                         "payload": {"integer": self.value("integer")},
                         "key": self.choice(["mixed", "items[0]", "new.inner"]),
                     },
                 ),
-                ("delete_payload", some | {"keys": self.paths()}),
-                ("delete", some),
+                ("delete_payload", selection | {"keys": self.paths()}),
+                ("delete", selection),
             ]
         )
 

@@ -103,10 +103,10 @@ class RolesTest : public ::testing::Test {
   }
   void WaitReady() {
     Mutex mutex;
-    CondVar never;
+    CondVar never_notified;
     MutexLock lock(mutex);
     for (int i = 0; i < 10'000 && !worker_->Settled().ok(); ++i) {
-      never.WaitFor(mutex, milliseconds(2));
+      never_notified.WaitFor(mutex, milliseconds(2));
     }
     ASSERT_TRUE(worker_->Settled().ok()) << worker_->Settled();
   }

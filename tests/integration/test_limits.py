@@ -104,10 +104,10 @@ def test_a_grpc_request_over_the_limit_is_rejected(make_server, vectors):
 
 def test_rest_connection_limit_is_enforced_and_slots_are_freed(make_server):
     server = make_server("--connections-max", "8").start()
-    held = []
+    open_sockets = []
     try:
         for _ in range(8):
-            held.append(connect_accepted(server))
+            open_sockets.append(connect_accepted(server))
         with connect(server) as extra:
             try:
                 extra.sendall(b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
@@ -116,10 +116,10 @@ def test_rest_connection_limit_is_enforced_and_slots_are_freed(make_server):
                 code = None
             assert code in (None, 503)
         # Existing connections keep working.
-        held[0].sendall(b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
-        assert read_response(held[0])[0] == 200
+        open_sockets[0].sendall(b"GET /livez HTTP/1.1\r\nHost: x\r\n\r\n")
+        assert read_response(open_sockets[0])[0] == 200
     finally:
-        for sock in held:
+        for sock in open_sockets:
             sock.close()
     deadline = time.monotonic() + 10
     while True:
@@ -252,13 +252,13 @@ def test_unread_responses_share_a_memory_limit(make_server):
         b"POST /collections/c/points/scroll HTTP/1.1\r\nHost: x\r\nContent-Type: "
         b"application/json\r\nContent-Length: %d\r\n\r\n%s" % (len(body), body)
     )
-    held = []
+    open_sockets = []
     try:
         for _ in range(40):
-            held.append(connect(server))
-            held[-1].sendall(request)
+            open_sockets.append(connect(server))
+            open_sockets[-1].sendall(request)
         codes = []
-        for sock in held:
+        for sock in open_sockets:
             codes.append(sock.recv(12, socket.MSG_PEEK)[9:12])
         assert set(codes) == {b"200", b"429"} and codes.count(b"200") <= 17, codes
         assert server.memory_bytes() < 900 << 20
@@ -268,5 +268,5 @@ def test_unread_responses_share_a_memory_limit(make_server):
         server.stop()
         assert time.monotonic() - start < 6
     finally:
-        for sock in held:
+        for sock in open_sockets:
             sock.close()

@@ -52,13 +52,15 @@ def test_collections_are_rejected_before_file_descriptors_run_out(limited):
         assert code == 200, body
 
     # Descriptors remain for client connections while all collections are in use.
-    held = []
+    open_sockets = []
     try:
         for _ in range(20):
-            held.append(socket.create_connection(("127.0.0.1", server.http_port), timeout=5))
+            open_sockets.append(
+                socket.create_connection(("127.0.0.1", server.http_port), timeout=5)
+            )
         assert open_files(server) < 256
     finally:
-        for sock in held:
+        for sock in open_sockets:
             sock.close()
 
     # Dropping a collection frees capacity for another.

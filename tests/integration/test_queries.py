@@ -288,9 +288,9 @@ def test_write_batch_over_grpc_runs_in_order_and_stops_at_the_first_error(db, v1
     )
     assert list(response.changed_counts) == [1, 1, 1]
     assert response.error.reason == "POINT_NOT_FOUND" and "operations[3]" in response.error.message
-    for wrong in ({}, {"delete_points": {"filter": {"min_should": marked["must"]}}}):
+    for invalid in ({}, {"delete_points": {"filter": {"min_should": marked["must"]}}}):
         with pytest.raises(grpc.RpcError, match=r"operations\[1\]"):
-            db.WriteBatch(v1.WriteBatchRequest(collection="c4", operations=[store, wrong]))
+            db.WriteBatch(v1.WriteBatchRequest(collection="c4", operations=[store, invalid]))
     assert db.Count(v1.CountRequest(collection="c4")).count == 200
 
 

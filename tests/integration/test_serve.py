@@ -173,12 +173,12 @@ def test_newer_format_is_rejected(server, make_server):
 def test_shards_of_another_cluster_are_rejected_and_left_untouched(server, make_server, tmp_path):
     other = make_server(name="other", data_dir=tmp_path / "other")
     other.start()
-    for each in (server, other):
+    for instance in (server, other):
         assert (
-            each.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})[0]
+            instance.http("PUT", "/collections/c", {"vectors": {"size": 2, "distance": "Dot"}})[0]
             == 200
         )
-        assert each.stop() == 0
+        assert instance.stop() == 0
     shards = server.data_dir / "shards"
     backup = tmp_path / "aside"
     shutil.move(shards, backup)

@@ -204,11 +204,11 @@ class Reader(Client):
         )
 
     def count_others(self, tenant, condition):
-        mine = {"key": "secret", "match": {"value": f"of {tenant}"}}
+        own_condition = {"key": "secret", "match": {"value": f"of {tenant}"}}
         assert (
-            self.call("POST", "/points/count", {"filter": condition | {"must_not": [mine]}})[
-                "count"
-            ]
+            self.call(
+                "POST", "/points/count", {"filter": condition | {"must_not": [own_condition]}}
+            )["count"]
             == 0
         )
 

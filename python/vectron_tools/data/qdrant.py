@@ -47,17 +47,17 @@ def _dense_config(name, params, defaults, warn):
     hnsw = (defaults.get("hnsw_config") or {}) | without_nulls(params.get("hnsw_config") or {})
     config = {"name": name, "dimension": params["size"], "metric": METRICS[params["distance"]]}
     config["hnsw"] = {}
-    for theirs, ours, low, high in (
+    for qdrant_key, vectron_key, low, high in (
         ("m", "m", 2, 64),
         ("ef_construct", "ef_construction", 4, 4096),
     ):
-        if (value := hnsw.get(theirs)) is None:
+        if (value := hnsw.get(qdrant_key)) is None:
             continue
         if value:  # 0 disables Qdrant's graph. Vectron's default applies.
-            config["hnsw"][ours] = min(max(value, low), high)
+            config["hnsw"][vectron_key] = min(max(value, low), high)
         if not low <= value <= high:
-            used = config["hnsw"].get(ours, "the default")
-            warn(f"{label} has hnsw_config.{theirs} {value}. Vectron uses {used}.")
+            used = config["hnsw"].get(vectron_key, "the default")
+            warn(f"{label} has hnsw_config.{qdrant_key} {value}. Vectron uses {used}.")
     quantization = params.get("quantization_config") or defaults.get("quantization_config")
     if isinstance(quantization, dict) and "scalar" not in quantization:
         warn(f"{label} has {', '.join(quantization)} quantization. Vectron uses 8-bit scalar.")

@@ -121,9 +121,9 @@ TEST(GrpcClusterTest, FailedReplicaIsNotEqual) {
   EXPECT_FALSE(incomplete.equal());
   EXPECT_NE(incomplete.replicas(1).failure().find("gone"), std::string::npos);
   report.replicas[1].content = cluster::ContentHash{3, 1, 3};
-  v1::VerifyShardResponse different;
-  FillVerifyReport(report, &different);
-  EXPECT_FALSE(different.equal());
+  v1::VerifyShardResponse mismatch;
+  FillVerifyReport(report, &mismatch);
+  EXPECT_FALSE(mismatch.equal());
 }
 
 }  // namespace

@@ -137,11 +137,11 @@ void FillContent(Record record, Message* out) {
     if (vector.name.empty()) {
       FillFloats(vector.values, out->mutable_vector());
     } else {
-      v1::NamedVector* named = out->add_vectors();
-      named->set_name(std::move(vector.name));
-      FillFloats(vector.values, named->mutable_values());
-      named->mutable_indices()->Add(vector.indices.begin(), vector.indices.end());
-      named->set_vector_count(vector.vector_count);
+      v1::NamedVector* named_vector = out->add_vectors();
+      named_vector->set_name(std::move(vector.name));
+      FillFloats(vector.values, named_vector->mutable_values());
+      named_vector->mutable_indices()->Add(vector.indices.begin(), vector.indices.end());
+      named_vector->set_vector_count(vector.vector_count);
     }
   }
 }
@@ -227,9 +227,9 @@ StatusOr<std::vector<Point>> ToPoints(const RepeatedPtrField<v1::Point>& points)
                           (message.vector().empty() ? 0 : 1));
     if (!message.vector().empty()) point.vectors.push_back({"", ToFloats(message.vector())});
     for (const v1::NamedVector& vector : message.vectors()) {
-      StatusOr<NamedVector> named = ToNamedVector(vector);
-      if (!named.ok()) return Annotate(named.status(), fmt::format("point {}", i));
-      point.vectors.push_back(*std::move(named));
+      StatusOr<NamedVector> named_vector = ToNamedVector(vector);
+      if (!named_vector.ok()) return Annotate(named_vector.status(), fmt::format("point {}", i));
+      point.vectors.push_back(*std::move(named_vector));
     }
   }
   return values;

@@ -162,9 +162,9 @@ Status CopyFilter(const v1::Filter& in, model::Filter* out) {
                                  std::pair(&in.must_not(), out->mutable_must_not()),
                                  std::pair(&in.should(), out->mutable_should()),
                                  std::pair(&in.min_should(), out->mutable_min_should())}) {
-    for (const v1::Condition& each : *from) {
+    for (const v1::Condition& child : *from) {
       VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(model::Filter)));
-      VECTRON_RETURN_IF_ERROR(CopyCondition(each, to->Add()));
+      VECTRON_RETURN_IF_ERROR(CopyCondition(child, to->Add()));
     }
   }
   return OkStatus();

@@ -548,18 +548,18 @@ class GrpcService final : public net::Service {
     };
   }
 
-  // Returns a callback that applies `projection` and passes the report to `then`, or finishes the
-  // call with the error.
+  // Returns a callback that applies `projection` and passes the report to `on_success`, or finishes
+  // the call with the error.
   template <typename Report, typename CallType, typename Then>
   static Callback<Report> WithProjection(CallType* call, const PayloadProjection& projection,
-                                         Then then) {
-    return [call, projection, then = std::move(then)](StatusOr<Report> report) mutable {
+                                         Then on_success) {
+    return [call, projection, on_success = std::move(on_success)](StatusOr<Report> report) mutable {
       if (!report.ok()) return FinishWithError(call, report.status());
       const Status status =
           RunWithBudget(report->memory == nullptr ? nullptr : report->memory->budget(),
                         [&] { return projection.Apply(&*report); });
       if (!status.ok()) return FinishWithError(call, status);
-      then(*std::move(report));
+      on_success(*std::move(report));
     };
   }
 

@@ -126,10 +126,10 @@ TEST_F(GrpcServiceTest, StoresSearchesGetsAndDeletes) {
   Create(2);
   v1::StoreVectorRequest store = Store(0, 20);
   store.mutable_points(5)->set_payload(R"({ "a" : 1.50, "b":["x"] })");
-  v1::Point* named = store.add_points();
-  named->mutable_id()->set_text("hello");
-  named->add_vector(5.1f);
-  named->add_vector(1);
+  v1::Point* named_point = store.add_points();
+  named_point->mutable_id()->set_text("hello");
+  named_point->add_vector(5.1f);
+  named_point->add_vector(1);
   v1::WriteResponse stored;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::StoreVector, store, &stored).ok());
   EXPECT_EQ(stored.changed_count(), 21u);
@@ -155,13 +155,13 @@ TEST_F(GrpcServiceTest, StoresSearchesGetsAndDeletes) {
   get.add_ids()->set_text("hello");
   get.add_ids()->set_number(1000);
   get.add_ids()->set_number(7);
-  v1::GetVectorsResponse got;
-  ASSERT_TRUE(Call(&v1::Vectron::Stub::GetVectors, get, &got).ok());
-  ASSERT_EQ(got.points_size(), 2);
-  EXPECT_EQ(got.points(0).id().text(), "hello");
-  EXPECT_EQ(got.points(1).id().number(), 7u);
-  EXPECT_GT(got.points(1).version(), 0u);
-  EXPECT_EQ(got.points(1).vector_size(), 0);
+  v1::GetVectorsResponse get_response;
+  ASSERT_TRUE(Call(&v1::Vectron::Stub::GetVectors, get, &get_response).ok());
+  ASSERT_EQ(get_response.points_size(), 2);
+  EXPECT_EQ(get_response.points(0).id().text(), "hello");
+  EXPECT_EQ(get_response.points(1).id().number(), 7u);
+  EXPECT_GT(get_response.points(1).version(), 0u);
+  EXPECT_EQ(get_response.points(1).vector_size(), 0);
 
   v1::DeleteVectorsRequest remove;
   remove.set_collection("c");
@@ -170,9 +170,9 @@ TEST_F(GrpcServiceTest, StoresSearchesGetsAndDeletes) {
   EXPECT_EQ(stored.changed_count(), 2u);
   v1::CountRequest count;
   count.set_collection("c");
-  v1::CountResponse counted;
-  ASSERT_TRUE(Call(&v1::Vectron::Stub::Count, count, &counted).ok());
-  EXPECT_EQ(counted.count(), 19u);
+  v1::CountResponse count_response;
+  ASSERT_TRUE(Call(&v1::Vectron::Stub::Count, count, &count_response).ok());
+  EXPECT_EQ(count_response.count(), 19u);
 }
 
 TEST_F(GrpcServiceTest, SparseVectorsRoundTrip) {
@@ -271,14 +271,14 @@ TEST_F(GrpcServiceTest, ReportsCollectionsAndClusterStatus) {
   Create(2, v1::METRIC_COSINE);
   v1::GetCollectionRequest get;
   get.set_name("c");
-  v1::GetCollectionResponse got;
-  ASSERT_TRUE(Call(&v1::Vectron::Stub::GetCollection, get, &got).ok());
-  const v1::VectorConfig& vector = got.collection().config().vectors(0);
+  v1::GetCollectionResponse get_response;
+  ASSERT_TRUE(Call(&v1::Vectron::Stub::GetCollection, get, &get_response).ok());
+  const v1::VectorConfig& vector = get_response.collection().config().vectors(0);
   EXPECT_EQ(vector.metric(), v1::METRIC_COSINE);
   EXPECT_EQ(vector.quantization(), v1::QUANTIZATION_SQ8);
   EXPECT_EQ(vector.hnsw().m(), 16u);
-  EXPECT_EQ(got.collection().config().replication_factor(), 1u);
-  EXPECT_EQ(got.collection().shards(1).hash_last(), ~uint64_t{0});
+  EXPECT_EQ(get_response.collection().config().replication_factor(), 1u);
+  EXPECT_EQ(get_response.collection().shards(1).hash_last(), ~uint64_t{0});
   v1::ListCollectionsResponse list;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::ListCollections, v1::ListCollectionsRequest(), &list).ok());
   ASSERT_EQ(list.collections_size(), 1);
@@ -289,7 +289,7 @@ TEST_F(GrpcServiceTest, ReportsCollectionsAndClusterStatus) {
   ASSERT_EQ(cluster.workers_size(), 3);
   EXPECT_EQ(cluster.workers(0).state(), v1::WORKER_STATE_UP);
   ASSERT_EQ(cluster.groups_size(), 3);
-  EXPECT_EQ(cluster.groups(2).shard_id(), got.collection().shards(1).id());
+  EXPECT_EQ(cluster.groups(2).shard_id(), get_response.collection().shards(1).id());
   v1::ChangeClusterRequest change;
   change.mutable_drain_node()->set_node_id(2);
   v1::ChangeClusterResponse changed;
@@ -334,9 +334,9 @@ TEST_F(GrpcServiceTest, PayloadIndexOptionsRoundTrip) {
 
   v1::GetCollectionRequest get;
   get.set_name("c");
-  v1::GetCollectionResponse got;
-  ASSERT_TRUE(Call(&v1::Vectron::Stub::GetCollection, get, &got).ok());
-  EXPECT_EQ(got.collection().payload_schema().at("a.b").SerializeAsString(),
+  v1::GetCollectionResponse get_response;
+  ASSERT_TRUE(Call(&v1::Vectron::Stub::GetCollection, get, &get_response).ok());
+  EXPECT_EQ(get_response.collection().payload_schema().at("a.b").SerializeAsString(),
             create.index().SerializeAsString());
 
   v1::DropPayloadIndexRequest drop;
@@ -344,8 +344,8 @@ TEST_F(GrpcServiceTest, PayloadIndexOptionsRoundTrip) {
   drop.set_field("a.b");
   v1::DropPayloadIndexResponse dropped;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::DropPayloadIndex, drop, &dropped).ok());
-  ASSERT_TRUE(Call(&v1::Vectron::Stub::GetCollection, get, &got).ok());
-  EXPECT_EQ(got.collection().payload_schema_size(), 0);
+  ASSERT_TRUE(Call(&v1::Vectron::Stub::GetCollection, get, &get_response).ok());
+  EXPECT_EQ(get_response.collection().payload_schema_size(), 0);
 }
 
 TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
@@ -536,15 +536,15 @@ TEST_F(GrpcServiceTest, PropagatesDeadlinesToWorkers) {
   Create(1);
   v1::SearchResponse response;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::Search, Query({1, 1}, 1), &response).ok());
-  Deadline given = cluster_.Reads().back().second.deadline;
-  EXPECT_GT(given, SystemClock().Now() + milliseconds(5'000));
+  Deadline deadline = cluster_.Reads().back().second.deadline;
+  EXPECT_GT(deadline, SystemClock().Now() + milliseconds(5'000));
   // gRPC rounds timeouts up by as much as 1%.
-  EXPECT_LE(given, SystemClock().Now() + milliseconds(10'200));
+  EXPECT_LE(deadline, SystemClock().Now() + milliseconds(10'200));
   // Without a deadline, the gateway's default of 10 s for reads applies.
   grpc::ClientContext context;
   ASSERT_TRUE(stub_->Search(&context, Query({1, 1}, 1), &response).ok());
-  given = cluster_.Reads().back().second.deadline;
-  EXPECT_LE(given, SystemClock().Now() + milliseconds(10'000));
+  deadline = cluster_.Reads().back().second.deadline;
+  EXPECT_LE(deadline, SystemClock().Now() + milliseconds(10'000));
 
   cluster_.Inject(cluster_.Info("c").shards[0].id, {MakeError(Reason::kUnavailable, "x")}, 1000);
   const grpc::Status late =
@@ -565,12 +565,12 @@ TEST_F(GrpcServiceTest, CancelledSearchIsNotRetried) {
     status = s;
     completed = true;
   });
-  const auto wait = [](auto holds) {
+  const auto wait = [](auto condition) {
     const TimePoint until = SystemClock().Now() + std::chrono::seconds(10);
-    while (!holds() && SystemClock().Now() < until) {
+    while (!condition() && SystemClock().Now() < until) {
       SleepUntil(SystemClock().Now() + milliseconds(1));
     }
-    return holds();
+    return condition();
   };
   ASSERT_TRUE(wait([&] { return cluster_.Reads().size() > 2; }));
   EXPECT_NE(cluster_.Reads()[0].second.cancelled, nullptr);
@@ -617,9 +617,9 @@ TEST_F(GrpcServiceTest, StreamsBatchesAndAcknowledgesEach) {
   EXPECT_EQ(seen.size(), kCount);
   v1::CountRequest count;
   count.set_collection("c");
-  v1::CountResponse counted;
-  ASSERT_TRUE(Call(&v1::Vectron::Stub::Count, count, &counted).ok());
-  EXPECT_EQ(counted.count(), (kCount - 1) * 100);
+  v1::CountResponse count_response;
+  ASSERT_TRUE(Call(&v1::Vectron::Stub::Count, count, &count_response).ok());
+  EXPECT_EQ(count_response.count(), (kCount - 1) * 100);
 }
 
 TEST_F(GrpcServiceTest, StreamAppliesBackpressure) {
@@ -639,13 +639,13 @@ TEST_F(GrpcServiceTest, StreamAppliesBackpressure) {
   });
   // Allow time for more than eight writes to arrive if the server kept reading.
   Mutex mutex;
-  CondVar never;
+  CondVar never_notified;
   {
     MutexLock lock(mutex);
     for (int i = 0; i < 100 && cluster_.held_write_count() < 8; ++i) {
-      never.WaitFor(mutex, milliseconds(20));
+      never_notified.WaitFor(mutex, milliseconds(20));
     }
-    never.WaitFor(mutex, milliseconds(100));
+    never_notified.WaitFor(mutex, milliseconds(100));
   }
   EXPECT_EQ(cluster_.held_write_count(), 8u);
   cluster_.ReleaseWrites();
@@ -667,10 +667,10 @@ TEST_F(GrpcServiceTest, CancelledStreamCompletesInFlightWrites) {
   *message.mutable_points() = Store(0, 10).points();
   ASSERT_TRUE(stream->Write(message));
   Mutex mutex;
-  CondVar never;
+  CondVar never_notified;
   {
     MutexLock lock(mutex);
-    while (cluster_.held_write_count() == 0) never.WaitFor(mutex, milliseconds(5));
+    while (cluster_.held_write_count() == 0) never_notified.WaitFor(mutex, milliseconds(5));
   }
   context.TryCancel();
   EXPECT_EQ(stream->Finish().error_code(), grpc::StatusCode::CANCELLED);

@@ -47,15 +47,15 @@ Status ParseRequest(std::string_view bytes, google::protobuf::Message* request) 
 }
 
 std::string FindStringField(std::string_view bytes, int number) {
-  const uint32_t wanted =
+  const uint32_t expected_tag =
       WireFormatLite::MakeTag(number, WireFormatLite::WIRETYPE_LENGTH_DELIMITED);
   const BudgetScope scope(gateway::DecodeScope::CurrentBudget());
   CodedInputStream input(reinterpret_cast<const uint8_t*>(bytes.data()),
                          static_cast<int>(bytes.size()));
   std::string value;
   for (uint32_t tag = input.ReadTag(); tag != 0; tag = input.ReadTag()) {
-    const bool is_valid = tag == wanted ? WireFormatLite::ReadString(&input, &value)
-                                        : WireFormatLite::SkipField(&input, tag);
+    const bool is_valid = tag == expected_tag ? WireFormatLite::ReadString(&input, &value)
+                                              : WireFormatLite::SkipField(&input, tag);
     if (!is_valid || !ChargeWork(work::kStep)) return {};
   }
   return value;

@@ -45,8 +45,8 @@ StatusOr<bool> ParseBool(std::string_view name, std::string_view value) {
 
 StatusOr<Consistency> ParseConsistency(std::string_view value) {
   // All of Qdrant's consistency levels are weaker than a linearizable read.
-  for (std::string_view weaker : {"", "linearizable", "majority", "quorum", "all"}) {
-    if (value == weaker) return Consistency::kLinearizable;
+  for (std::string_view level : {"", "linearizable", "majority", "quorum", "all"}) {
+    if (value == level) return Consistency::kLinearizable;
   }
   if (const auto count = ParseUint(value); count.has_value() && *count >= 1) {
     return Consistency::kLinearizable;

@@ -71,12 +71,13 @@ void CountIndexed(const CallPtr& call, Deadline deadline,
       report.info.config.name, WithField(field->first),
       {.deadline = deadline, .catalog = report.catalog},
       ThenAlways<gateway::CountReport>(
-          call, [call, deadline, details, field](const StatusOr<gateway::CountReport>& counted) {
+          call,
+          [call, deadline, details, field](const StatusOr<gateway::CountReport>& count_report) {
             // The collection is reported even if some shards are failing. Every further count would
             // wait for them again.
-            if (!counted.ok())
+            if (!count_report.ok())
               return call->SendOk(WriteCollectionInfo(details->report, details->counts));
-            details->counts[field->first] = counted->count;
+            details->counts[field->first] = count_report->count;
             CountIndexed(call, deadline, details, std::next(field));
           }));
 }

@@ -42,15 +42,15 @@ TEST_F(OpenApiTest, ListsExactlyTheSupportedRoutes) {
   FakeGateway gateway;
   auth::AccessControl access({.gateway = &gateway, .clock = &SystemClock()});
   const RestServer server({}, &access, &registry, &SystemClock());
-  std::vector<std::string> described;
+  std::vector<std::string> documented;
   for (const auto& [path, methods] : dom::object(root_["paths"])) {
     for (const auto& [method, operation] : dom::object(methods)) {
       std::string upper(method);
       for (char& c : upper) c = static_cast<char>(std::toupper(c));
-      described.push_back(fmt::format("{} {}", upper, path));
+      documented.push_back(fmt::format("{} {}", upper, path));
     }
   }
-  EXPECT_THAT(described, testing::UnorderedElementsAreArray(server.router().SupportedRoutes()));
+  EXPECT_THAT(documented, testing::UnorderedElementsAreArray(server.router().SupportedRoutes()));
 }
 
 TEST_F(OpenApiTest, AllReferencesResolve) {

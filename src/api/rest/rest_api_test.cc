@@ -45,10 +45,10 @@ TEST_F(RestApiTest, RejectsUnknownPathsAndMethods) {
   EXPECT_EQ(Error("GET", "/nowhere?x=1"), "404 there is no route GET /nowhere");
   EXPECT_EQ(Error("GET", "/collections/a/b/c/d"), "404 there is no route GET /collections/a/b/c/d");
   EXPECT_EQ(Error("GET", "/%zz"), "400 the URL has a '%' without two hexadecimal digits");
-  const Response wrong = Do("POST", "/collections");
-  EXPECT_EQ(wrong.status, 405);
-  EXPECT_EQ(wrong.Header("Allow"), "GET, HEAD, OPTIONS");
-  EXPECT_THAT(wrong.body, HasSubstr(R"("reason":"METHOD_NOT_ALLOWED")"));
+  const Response wrong_method = Do("POST", "/collections");
+  EXPECT_EQ(wrong_method.status, 405);
+  EXPECT_EQ(wrong_method.Header("Allow"), "GET, HEAD, OPTIONS");
+  EXPECT_THAT(wrong_method.body, HasSubstr(R"("reason":"METHOD_NOT_ALLOWED")"));
   EXPECT_THAT(Do("GET", "/nowhere").body, HasSubstr(R"("reason":"UNKNOWN_ROUTE")"));
   const Response options = Do("OPTIONS", "/collections/c/points/payload");
   EXPECT_EQ(options.status, 204);
@@ -174,8 +174,9 @@ TEST_F(RestApiTest, DescribesACollection) {
 }
 
 TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
-  const auto create = [&](std::string_view vectors, std::string_view more = "") {
-    return Error("PUT", "/collections/c", fmt::format(R"({{"vectors":{}{}}})", vectors, more));
+  const auto create = [&](std::string_view vectors, std::string_view extra_fields = "") {
+    return Error("PUT", "/collections/c",
+                 fmt::format(R"({{"vectors":{}{}}})", vectors, extra_fields));
   };
   const std::string good = R"({"size":2,"distance":"Dot"})";
   EXPECT_THAT(create(R"({"size":2,"distance":"dot"})"),

@@ -20,8 +20,9 @@ class WriteRoutesTest : public RestFixture {
               "true");
   }
 
-  void Upsert(std::string_view points, std::string_view more = "") {
-    Result("PUT", "/collections/c/points", fmt::format(R"({{"points":[{}]{}}})", points, more));
+  void Upsert(std::string_view points, std::string_view extra_fields = "") {
+    Result("PUT", "/collections/c/points",
+           fmt::format(R"({{"points":[{}]{}}})", points, extra_fields));
   }
   std::string UpsertError(std::string_view points) {
     return Error("PUT", "/collections/c/points", fmt::format(R"({{"points":[{}]}})", points));

@@ -11,12 +11,12 @@ namespace vectron::testing {
 class ScopedFileSizeLimit {
  public:
   explicit ScopedFileSizeLimit(rlim_t bytes) : handler_(std::signal(SIGXFSZ, SIG_IGN)) {
-    getrlimit(RLIMIT_FSIZE, &before_);
-    const rlimit small{bytes, before_.rlim_max};
+    getrlimit(RLIMIT_FSIZE, &previous_limit_);
+    const rlimit small{bytes, previous_limit_.rlim_max};
     setrlimit(RLIMIT_FSIZE, &small);
   }
   ~ScopedFileSizeLimit() {
-    setrlimit(RLIMIT_FSIZE, &before_);
+    setrlimit(RLIMIT_FSIZE, &previous_limit_);
     std::signal(SIGXFSZ, handler_);
   }
   ScopedFileSizeLimit(const ScopedFileSizeLimit&) = delete;
@@ -24,7 +24,7 @@ class ScopedFileSizeLimit {
 
  private:
   void (*const handler_)(int);
-  rlimit before_{};
+  rlimit previous_limit_{};
 };
 
 }  // namespace vectron::testing

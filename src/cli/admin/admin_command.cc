@@ -257,7 +257,7 @@ void Require(CLI::App* command, const std::string& flag, uint64_t* value, const 
 void AddDecommission(Commands* commands) {
   const auto [command, arguments] = commands->Add(
       "decommission", "Scale down: drain nodes, then remove them from the cluster",
-      [](const Arguments& given) { return Decommission(given.options, given.decommission); });
+      [](const Arguments& parsed) { return Decommission(parsed.options, parsed.decommission); });
   DecommissionOptions& options = arguments->decommission;
   CLI::Option* node =
       command->add_option("--node", options.nodes, "id of a node to decommission; may be repeated")
@@ -279,7 +279,7 @@ void AddDecommission(Commands* commands) {
 void AddCreateKey(Commands* commands) {
   const auto [command, arguments] =
       commands->Add("create", "Create a named API key and print its secret",
-                    [](const Arguments& given) { return CreateKey(given.options, given.key); });
+                    [](const Arguments& parsed) { return CreateKey(parsed.options, parsed.key); });
   ApiKeyOptions& key = arguments->key;
   // An unset shell variable must not produce a key without a tenant.
   const CLI::Validator is_not_empty(
@@ -325,10 +325,10 @@ void AddKeyCommands(CLI::App* admin, int* exit_code) {
   Commands commands(keys, exit_code);
   AddCreateKey(&commands);
   commands.Add("list", "List the named API keys, without their secrets",
-               [](const Arguments& given) { return ListKeys(given.options); });
-  const auto [revoke, arguments] =
-      commands.Add("revoke", "Delete a named API key",
-                   [](const Arguments& given) { return RevokeKey(given.options, given.key.name); });
+               [](const Arguments& parsed) { return ListKeys(parsed.options); });
+  const auto [revoke, arguments] = commands.Add(
+      "revoke", "Delete a named API key",
+      [](const Arguments& parsed) { return RevokeKey(parsed.options, parsed.key.name); });
   revoke->add_option("--name", arguments->key.name, "name of the key")->required();
 }
 
@@ -399,9 +399,9 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
       "terminal.\nInterrupting a command does not cancel its operation, and repeating a command is "
       "safe.");
   Commands commands(admin, exit_code);
-  const auto [status, shown] =
+  const auto [status, status_options] =
       commands.Add("status", "Show unhealthy shards, all nodes and the placement group", RunStatus);
-  status->add_flag("--check", shown->check,
+  status->add_flag("--check", status_options->check,
                    "exit with code 1 unless the placement group and all shards are healthy");
   commands.Add("ready",
                "Exit with code 0 if the node is ready; intended for container health checks",
@@ -411,13 +411,13 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
       commands.Add("shards", "List the replicas of every shard, unhealthy shards first", RunShards);
   shards->add_option("--collection", arguments->collection,
                      "list only the shards of this collection");
-  const auto [verify, chosen] =
+  const auto [verify, verify_options] =
       commands.Add("verify", "Check that all replicas of each shard have identical contents",
                    RunVerify, kVerifyTimeoutSeconds);
-  verify->add_option("--collection", chosen->collection,
+  verify->add_option("--collection", verify_options->collection,
                      "verify only the shards of this collection");
   verify
-      ->add_option("--shard", chosen->shard,
+      ->add_option("--shard", verify_options->shard,
                    "verify only the shard with this id, as listed by 'vectron admin shards'")
       ->type_name("N")
       ->check(IsId());

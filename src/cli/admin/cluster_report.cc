@@ -234,9 +234,9 @@ void WriteNode(const v1::WorkerStatus& node, uint64_t leader_count, JsonWriter* 
   json->Field("grpc_address", node.grpc_address());
   json->BeginObject("roles");
   for (const int role : {v1::ROLE_PLACEMENT, v1::ROLE_WORKER, v1::ROLE_GATEWAY}) {
-    const bool has =
+    const bool has_role =
         std::find(node.roles().begin(), node.roles().end(), role) != node.roles().end();
-    json->Field(RoleName(role), has);
+    json->Field(RoleName(role), has_role);
   }
   json->End();
   json->Field("state", StateName(node.state()));

@@ -91,11 +91,13 @@ std::string ToJson(const Outcomes& outcomes) {
 
 Status CompactCollection(const AdminOptions& options, const std::string& collection) {
   Client client(options.server);
-  AdminOptions quick = options;
-  quick.timeout_seconds = std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
-  VECTRON_ASSIGN_OR_RETURN(const v1::ClusterStatusResponse status, FetchStatus(quick, &client));
+  AdminOptions short_timeout_options = options;
+  short_timeout_options.timeout_seconds =
+      std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
+  VECTRON_ASSIGN_OR_RETURN(const v1::ClusterStatusResponse status,
+                           FetchStatus(short_timeout_options, &client));
   VECTRON_ASSIGN_OR_RETURN(const std::string name,
-                           ResolveAlias(quick, status, collection, &client));
+                           ResolveAlias(short_timeout_options, status, collection, &client));
   Outcomes outcomes;
   std::string failures;
   for (const v1::GroupStatus& group : status.groups()) {

@@ -70,9 +70,11 @@ size_t Count(const std::vector<ComparedShard>& shards, Outcome outcome) {
 
 Status CompareReplicas(const AdminOptions& options, const std::string& collection, uint64_t shard) {
   Client client(options.server);
-  AdminOptions quick = options;
-  quick.timeout_seconds = std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
-  VECTRON_ASSIGN_OR_RETURN(const v1::ClusterStatusResponse status, FetchStatus(quick, &client));
+  AdminOptions short_timeout_options = options;
+  short_timeout_options.timeout_seconds =
+      std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
+  VECTRON_ASSIGN_OR_RETURN(const v1::ClusterStatusResponse status,
+                           FetchStatus(short_timeout_options, &client));
   std::vector<ComparedShard> shards;
   for (const v1::GroupStatus& group : status.groups()) {
     if (group.collection().empty()) continue;
@@ -88,13 +90,13 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
     for (size_t i = 0; i < shards.size(); ++i) {
       line.Show(fmt::format("verifying shard {} of '{}' ({} of {} remaining)", shards[i].shard,
                             shards[i].collection, shards.size() - i, shards.size()));
-      auto compared = Compare(options, shards[i].collection, shards[i].shard, &client);
+      auto comparison = Compare(options, shards[i].collection, shards[i].shard, &client);
       // The collection was dropped after the status was fetched.
-      if (ReasonOf(compared.status()) == Reason::kCollectionNotFound) continue;
-      if (compared.ok()) {
-        shards[i].replicas = *std::move(compared);
+      if (ReasonOf(comparison.status()) == Reason::kCollectionNotFound) continue;
+      if (comparison.ok()) {
+        shards[i].replicas = *std::move(comparison);
       } else {
-        shards[i].failure = compared.status().ToString();
+        shards[i].failure = comparison.status().ToString();
       }
     }
   }

@@ -50,28 +50,29 @@ StatusOr<std::set<uint64_t>> SelectNodes(const DecommissionOptions& options,
   return selected;
 }
 
-Status CheckCapacity(const v1::GroupStatus& group, const std::set<uint64_t>& leaving,
+Status CheckCapacity(const v1::GroupStatus& group, const std::set<uint64_t>& leaving_nodes,
                      const v1::ClusterStatusResponse& status) {
-  size_t needed = 0;
+  size_t required_count = 0;
   bool is_affected = false;
   for (const auto& replica : group.replicas()) {
-    needed += replica.state() == v1::MEMBER_STATE_LEAVING ? 0 : 1;
-    is_affected |= leaving.contains(replica.node_id());
+    required_count += replica.state() == v1::MEMBER_STATE_LEAVING ? 0 : 1;
+    is_affected |= leaving_nodes.contains(replica.node_id());
   }
-  needed = std::min<size_t>(needed, group.replica_count());
+  required_count = std::min<size_t>(required_count, group.replica_count());
   const bool is_placement = group.collection().empty();
   const v1::Role role = is_placement ? v1::ROLE_PLACEMENT : v1::ROLE_WORKER;
   size_t remaining = 0;
   for (const v1::WorkerStatus& node : status.workers()) {
-    const bool stays = node.state() == v1::WORKER_STATE_UP && !leaving.contains(node.node_id());
+    const bool is_remaining =
+        node.state() == v1::WORKER_STATE_UP && !leaving_nodes.contains(node.node_id());
     const bool has_role = std::count(node.roles().begin(), node.roles().end(), role) > 0;
-    remaining += stays && has_role && node.alive() ? 1 : 0;
+    remaining += is_remaining && has_role && node.alive() ? 1 : 0;
   }
-  if (!is_affected || remaining >= needed) return OkStatus();
+  if (!is_affected || remaining >= required_count) return OkStatus();
   return InvalidArgument(fmt::format(
       "{} needs {} live nodes, and only {} would remain: add nodes, or first reduce its replicas "
       "with `vectron admin {}`",
-      NameOf(group), needed, remaining, is_placement ? "remove-placement" : "replication"));
+      NameOf(group), required_count, remaining, is_placement ? "remove-placement" : "replication"));
 }
 
 Status WaitUntilStopped(const AdminOptions& admin, uint64_t id, Client* client) {

@@ -96,13 +96,13 @@ StatusOr<OperationProgress> ProgressOf(const v1::SetReplicationFactor& change,
                       change.collection(), group.replica_count()));
     }
     size_t members = 0;
-    size_t leaving = 0;
+    size_t leaving_count = 0;
     for (const Replica& replica : group.replicas()) {
       members += replica.state() == v1::MEMBER_STATE_MEMBER ? 1 : 0;
-      leaving += replica.state() == v1::MEMBER_STATE_LEAVING ? 1 : 0;
+      leaving_count += replica.state() == v1::MEMBER_STATE_LEAVING ? 1 : 0;
     }
     const size_t desired = group.replica_count();
-    Add(group, std::max(desired, members) - std::min(desired, members) + leaving, &progress);
+    Add(group, std::max(desired, members) - std::min(desired, members) + leaving_count, &progress);
   }
   if (!exists) return CollectionNotFound(change.collection());
   return progress;

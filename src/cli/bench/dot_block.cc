@@ -40,8 +40,8 @@ __attribute__((target("avx2,fma"))) void DotTileAvx2(const float* a, const float
   for (auto& row : sums) {
     for (__m256& sum : row) sum = _mm256_setzero_ps();
   }
-  const size_t whole = dimension - dimension % 8;
-  for (size_t k = 0; k < whole; k += 8) {
+  const size_t aligned_dimension = dimension - dimension % 8;
+  for (size_t k = 0; k < aligned_dimension; k += 8) {
     const __m256 b0 = _mm256_loadu_ps(b + k);
     const __m256 b1 = _mm256_loadu_ps(b + dimension + k);
     for (size_t i = 0; i < kTileA; ++i) {
@@ -53,7 +53,8 @@ __attribute__((target("avx2,fma"))) void DotTileAvx2(const float* a, const float
   for (size_t i = 0; i < kTileA; ++i) {
     for (size_t j = 0; j < kTileB; ++j) {
       float sum = Sum(sums[i][j]);
-      for (size_t k = whole; k < dimension; ++k) sum += a[i * dimension + k] * b[j * dimension + k];
+      for (size_t k = aligned_dimension; k < dimension; ++k)
+        sum += a[i * dimension + k] * b[j * dimension + k];
       out[i * out_stride + j] = sum;
     }
   }

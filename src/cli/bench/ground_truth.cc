@@ -106,7 +106,7 @@ class BlockSearcher {
         queries_(queries),
         metric_(metric),
         k_(std::min(k, base.count())),
-        kept_(std::min(base.count(), k_ + std::max<size_t>(32, k_ / 2))),
+        candidate_count_(std::min(base.count(), k_ + std::max<size_t>(32, k_ / 2))),
         dots_(kQueryBlock * kBaseBlock),
         row_(base.dimension()) {}
 
@@ -141,7 +141,7 @@ class BlockSearcher {
         const Candidate candidate{DistanceOf(metric_, dots_[i * base_block_.count + j],
                                              query_block_.squares[i], base_block_.squares[j]),
                                   static_cast<int32_t>(first_base + j)};
-        if (heap.size() < kept_) {
+        if (heap.size() < candidate_count_) {
           heap.push_back(candidate);
           std::push_heap(heap.begin(), heap.end());
         } else if (candidate < heap.front()) {
@@ -159,17 +159,17 @@ class BlockSearcher {
 
   std::vector<int32_t> Rescore(size_t i, double base_square_max) {
     auto& candidates = candidates_[i];
-    const double worst_kept = candidates.front().distance;
+    const double worst_distance = candidates.front().distance;
     for (Candidate& candidate : candidates) {
       base_.CopyRow(static_cast<size_t>(candidate.row), row_);
       candidate.distance = ExactDistance(metric_, Query(i), row_);
     }
     std::sort(candidates.begin(), candidates.end());
-    if (kept_ < base_.count()) {
-      // Every discarded row has a single-precision distance of at least `worst_kept`. For l2, the
-      // two distance formulas agree within the same error bound.
+    if (candidate_count_ < base_.count()) {
+      // Every discarded row has a single-precision distance of at least `worst_distance`. For l2,
+      // the two distance formulas agree within the same error bound.
       const double error = ErrorBound(query_block_.squares[i], base_square_max);
-      if (candidates[k_ - 1].distance + error >= worst_kept) ScanAll(i);
+      if (candidates[k_ - 1].distance + error >= worst_distance) ScanAll(i);
     }
     return NearestRows(i);
   }
@@ -217,7 +217,7 @@ class BlockSearcher {
   const VectorFile& queries_;
   const Metric metric_;
   const size_t k_;
-  const size_t kept_;  // number of candidates to rescore
+  const size_t candidate_count_;  // number of candidates to rescore
   Block query_block_;
   Block base_block_;
   std::vector<float> dots_;

@@ -158,17 +158,17 @@ class Ingester {
   // in order, so the smallest unfinished one is at most `sequence`.
   uint64_t AckedBelow(uint64_t sequence) {
     MutexLock lock(mutex_);
-    return std::min(sequence, ended_below_);
+    return std::min(sequence, finished_below_);
   }
 
   void MarkFinished(uint64_t sequence) {
     MutexLock lock(mutex_);
-    ended_.push_back(sequence);
-    std::push_heap(ended_.begin(), ended_.end(), std::greater<>());
-    while (!ended_.empty() && ended_.front() == ended_below_) {
-      std::pop_heap(ended_.begin(), ended_.end(), std::greater<>());
-      ended_.pop_back();
-      ++ended_below_;
+    finished_sequences_.push_back(sequence);
+    std::push_heap(finished_sequences_.begin(), finished_sequences_.end(), std::greater<>());
+    while (!finished_sequences_.empty() && finished_sequences_.front() == finished_below_) {
+      std::pop_heap(finished_sequences_.begin(), finished_sequences_.end(), std::greater<>());
+      finished_sequences_.pop_back();
+      ++finished_below_;
     }
   }
 
@@ -180,8 +180,9 @@ class Ingester {
   mutable Mutex mutex_;
   uint64_t acked_count_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t retry_count_ ABSL_GUARDED_BY(mutex_) = 0;
-  uint64_t ended_below_ ABSL_GUARDED_BY(mutex_) = 1;
-  std::vector<uint64_t> ended_ ABSL_GUARDED_BY(mutex_);  // min-heap, all above ended_below_
+  uint64_t finished_below_ ABSL_GUARDED_BY(mutex_) = 1;
+  std::vector<uint64_t> finished_sequences_
+      ABSL_GUARDED_BY(mutex_);  // min-heap, all above finished_below_
 };
 
 Status CheckOptions(const IngestOptions& options, const VectorFile& file) {

@@ -85,9 +85,9 @@ void ErrorCounts::Add(const Status& status) {
 
 void ErrorCounts::Merge(const ErrorCounts& other) {
   for (const auto& [code, entry] : other.by_code) {
-    Entry& mine = by_code[code];
-    if (mine.count == 0) mine.first_message = entry.first_message;
-    mine.count += entry.count;
+    Entry& total = by_code[code];
+    if (total.count == 0) total.first_message = entry.first_message;
+    total.count += entry.count;
   }
 }
 
@@ -118,7 +118,7 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
   if (options.server_pid != 0) {
     VECTRON_ASSIGN_OR_RETURN(server_before, ProcessCpuTime(options.server_pid));
   }
-  const Duration own_before = OwnCpuTime();
+  const Duration client_cpu_before = OwnCpuTime();
   const auto client_count = static_cast<size_t>(std::max(1, options.client_count));
   LoadState state;
   std::vector<ClientResult> parts(client_count);
@@ -132,7 +132,7 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
   for (auto& thread : threads) thread->Join();
   LoadResult result;
   result.elapsed = SystemClock().Now() - start;
-  result.client_cpu = OwnCpuTime() - own_before;
+  result.client_cpu = OwnCpuTime() - client_cpu_before;
   for (const ClientResult& part : parts) {
     result.latency.Merge(part.latency);
     result.ok_count += part.ok_count;

@@ -165,7 +165,7 @@ StatusOr<uint32_t> FindEf(const SearchOptions& options, Searcher* searcher) {
   LoadOptions load;
   load.client_count = options.load.client_count;
   load.stop_on_error = true;
-  const auto reaches = [&](uint32_t ef) -> StatusOr<bool> {
+  const auto meets_recall = [&](uint32_t ef) -> StatusOr<bool> {
     VECTRON_ASSIGN_OR_RETURN(const Measurement measurement,
                              searcher->Measure(ef, load, fmt::format("ef {}", ef)));
     VECTRON_RETURN_IF_ERROR(measurement.result.FirstError());
@@ -176,8 +176,8 @@ StatusOr<uint32_t> FindEf(const SearchOptions& options, Searcher* searcher) {
   uint32_t low = 0;  // known to miss the target
   uint32_t high = options.k;
   for (;;) {
-    VECTRON_ASSIGN_OR_RETURN(const bool enough, reaches(high));
-    if (enough) break;
+    VECTRON_ASSIGN_OR_RETURN(const bool is_sufficient, meets_recall(high));
+    if (is_sufficient) break;
     if (high >= kTunedEfMax) {
       return MakeError(Reason::kUnavailable, fmt::format("recall {} is not reached, even at ef {}",
                                                          options.target_recall, kTunedEfMax));
@@ -187,8 +187,8 @@ StatusOr<uint32_t> FindEf(const SearchOptions& options, Searcher* searcher) {
   }
   while (low != 0 && high - low > 1) {
     const uint32_t middle = low + (high - low) / 2;
-    VECTRON_ASSIGN_OR_RETURN(const bool enough, reaches(middle));
-    (enough ? high : low) = middle;
+    VECTRON_ASSIGN_OR_RETURN(const bool is_sufficient, meets_recall(middle));
+    (is_sufficient ? high : low) = middle;
   }
   return high;
 }

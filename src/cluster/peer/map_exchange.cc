@@ -40,15 +40,16 @@ MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
 }
 
 ClusterMapPtr MapExchange::Poll() {
-  ClusterMapPtr known = placement_.Map();
+  ClusterMapPtr current_map = placement_.Map();
   std::vector<std::shared_ptr<net::ClientChannel>> peers = seeds_;
   const StoreId self = channels_.identity().Self().store;
   for (const NodeInfo& info : directory_.All()) {
     if (info.store == self) continue;
     if (auto channel = channels_.ToNode(info); channel.ok()) peers.push_back(*std::move(channel));
   }
-  const uint64_t known_version = known == nullptr ? 0 : known->version;
-  const size_t count = known == nullptr ? peers.size() : std::min(kPeersPerMapPoll, peers.size());
+  const uint64_t known_version = current_map == nullptr ? 0 : current_map->version;
+  const size_t count =
+      current_map == nullptr ? peers.size() : std::min(kPeersPerMapPoll, peers.size());
   for (size_t i = 0; i < count; ++i) {
     Callback<ClusterMapPtr> learn = [this](const StatusOr<ClusterMapPtr>& map) {
       if (map.ok() && *map != nullptr) placement_.Learn(*map);
@@ -57,7 +58,7 @@ ClusterMapPtr MapExchange::Poll() {
                    {.method = kGetNewerMethod, .deadline = SystemClock().Now() + kMapPollTimeout},
                    known_version, std::move(learn));
   }
-  return known;
+  return current_map;
 }
 
 void FetchNewerMap(PeerChannels* channels, const NodeInfo& node, uint64_t known_version,

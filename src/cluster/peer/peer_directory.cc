@@ -25,17 +25,17 @@ void PeerDirectory::Update(const std::vector<NodeInfo>& nodes) {
 
 void PeerDirectory::Set(const NodeInfo& node) {
   MutexLock lock(mutex_);
-  NodeInfo& known = nodes_[node.node];
-  if (known == node) return;
-  known = node;
+  NodeInfo& entry = nodes_[node.node];
+  if (entry == node) return;
+  entry = node;
   version_.fetch_add(1, std::memory_order_release);
 }
 
 bool PeerDirectory::Relocate(NodeId node, StoreId store, const std::string& internal_address) {
   MutexLock lock(mutex_);
-  const auto known = nodes_.find(node);
-  if (known == nodes_.end() || known->second.store != store) return false;
-  std::string& address = known->second.addresses.internal;
+  const auto it = nodes_.find(node);
+  if (it == nodes_.end() || it->second.store != store) return false;
+  std::string& address = it->second.addresses.internal;
   if (address == internal_address) return false;
   moves_.try_emplace(node, Move{address, {}}).first->second.to = internal_address;
   address = internal_address;

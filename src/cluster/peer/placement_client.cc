@@ -68,12 +68,12 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       if (!responder_.pending()) return;
       if (members_ == nullptr) {
         members_ = client_.CurrentMembers();
-        tried_.clear();
+        tried_members_.clear();
       }
       members = members_;
       member = Choose();
       if (member != nullptr) {
-        tried_.push_back(member);
+        tried_members_.push_back(member);
         ++in_flight_;
         attempt = ++attempt_count_;
       } else if (in_flight_ > 0) {
@@ -97,7 +97,8 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   const Member* Choose() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const Member* next = nullptr;
     for (const Member& member : *members_) {
-      if (std::find(tried_.begin(), tried_.end(), &member) != tried_.end()) continue;
+      if (std::find(tried_members_.begin(), tried_members_.end(), &member) != tried_members_.end())
+        continue;
       if (leader_.has_value() && member.node == leader_) return &member;
       if (next == nullptr) next = &member;
     }
@@ -181,7 +182,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   Responder<Response> responder_ ABSL_GUARDED_BY(mutex_);
   // The members for the current round.
   std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);
-  std::vector<const Member*> tried_ ABSL_GUARDED_BY(mutex_);
+  std::vector<const Member*> tried_members_ ABSL_GUARDED_BY(mutex_);
   int in_flight_ ABSL_GUARDED_BY(mutex_) = 0;
   int attempt_count_ ABSL_GUARDED_BY(mutex_) = 0;
   Status failure_ ABSL_GUARDED_BY(mutex_);  // The most recent error.

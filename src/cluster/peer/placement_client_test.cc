@@ -166,31 +166,31 @@ class PlacementClientTest : public ::testing::Test {
 };
 
 TEST_F(PlacementClientTest, EveryMethodRoundTrips) {
-  FakePlacement& there = At(1).placement;
+  FakePlacement& remote = At(1).placement;
   const auto check = [&](const auto& request, const auto& expected, auto call) {
     using Response = std::decay_t<decltype(expected)>;
     const StatusOr<Response> response = SyncCall<Response>(call);
     ASSERT_TRUE(response.ok()) << response.status();
     EXPECT_TRUE(Same(*response, expected));
-    EXPECT_TRUE(there.LastRequestIs(request));
+    EXPECT_TRUE(remote.LastRequestIs(request));
   };
   const auto config = AnyValue<CollectionSettings>(11);
-  check(config, there.info,
+  check(config, remote.info,
         [&](auto done) { client_->CreateCollection({config}, kNoDeadline, std::move(done)); });
   check(std::string("name"), true,
         [&](auto done) { client_->DropCollection("name", kNoDeadline, std::move(done)); });
-  check(uint64_t{5}, there.map,
+  check(uint64_t{5}, remote.map,
         [&](auto done) { client_->WatchMap(5, kNoDeadline, std::move(done)); });
   const auto change = AnyValue<ClusterChange>(12);
   check(change, uint64_t{7},
         [&](auto done) { client_->ChangeCluster(change, kNoDeadline, std::move(done)); });
-  const auto joining = AnyValue<RegisterRequest>(13);
-  check(joining, there.registered,
-        [&](auto done) { client_->Register(joining, kNoDeadline, std::move(done)); });
+  const auto register_request = AnyValue<RegisterRequest>(13);
+  check(register_request, remote.registered,
+        [&](auto done) { client_->Register(register_request, kNoDeadline, std::move(done)); });
   const auto heartbeat = AnyValue<HeartbeatRequest>(14);
-  check(heartbeat, there.heartbeat,
+  check(heartbeat, remote.heartbeat,
         [&](auto done) { client_->Heartbeat(heartbeat, std::move(done)); });
-  check(heartbeat, there.status,
+  check(heartbeat, remote.status,
         [&](auto done) { client_->GetStatus(kNoDeadline, std::move(done)); });
 }
 

@@ -186,11 +186,11 @@ TEST_F(WorkerStubsTest, EveryMethodRoundTrips) {
     }
     return request;
   };
-  const auto check = [&](auto method, auto request, const auto& arrived, const auto& response) {
+  const auto check = [&](auto method, auto request, const auto& received, const auto& response) {
     const auto result = Call(method, request);
     ASSERT_TRUE(result.ok()) << result.status();
     EXPECT_TRUE(Same(*result, response));
-    EXPECT_TRUE(Same(without_local(arrived), request));
+    EXPECT_TRUE(Same(without_local(received), request));
   };
   check(&WorkerApi::Write, AnyValue<WriteRequest>(11), worker_.write, worker_.write_result);
   check(&WorkerApi::Search, AnyValue<SearchRequest>(12), worker_.search, worker_.search_response);

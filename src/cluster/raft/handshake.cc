@@ -24,35 +24,35 @@ StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self) {
 Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
                   const PeerDirectory& directory) {
   const std::string caller = NameOf(hello.from);
-  const std::string here = NameOf(self.id);
-  VECTRON_RETURN_IF_ERROR(CheckOverlap(caller, hello.versions, here, self.versions));
+  const std::string local_name = NameOf(self.id);
+  VECTRON_RETURN_IF_ERROR(CheckOverlap(caller, hello.versions, local_name, self.versions));
   if (hello.cluster_id != self.cluster_id) {
     return InvalidArgument(fmt::format("{} of cluster '{}' called {} of cluster '{}'", caller,
-                                       hello.cluster_id, here, self.cluster_id));
+                                       hello.cluster_id, local_name, self.cluster_id));
   }
   VECTRON_RETURN_IF_ERROR(CheckSupports(caller, hello.versions, directory.cluster_version()));
   if (hello.to != self.id) {
     return InvalidArgument(
-        fmt::format("{} called {}, but found {} there", caller, NameOf(hello.to), here));
+        fmt::format("{} called {}, but found {} there", caller, NameOf(hello.to), local_name));
   }
   if (hello.from.node == NodeId() || hello.from.node == self.id.node) {
     return InvalidArgument(
-        fmt::format("{} called {} with an invalid or duplicate node id", caller, here));
+        fmt::format("{} called {} with an invalid or duplicate node id", caller, local_name));
   }
   if (hello.address.size() > kAddressBytesMax) {
     return InvalidArgument(fmt::format("{} advertises an address of {} bytes, the limit is {}",
                                        caller, hello.address.size(), kAddressBytesMax));
   }
   // Accept an unknown node, because the map that contains it may not have arrived yet.
-  const std::optional<NodeInfo> known = directory.Find(hello.from.node);
-  if (!known.has_value()) return OkStatus();
-  if (known->store != hello.from.store) {
-    return InvalidArgument(fmt::format("{} called {}, which knows the node as {}", caller, here,
-                                       NameOf({known->node, known->store})));
+  const std::optional<NodeInfo> known_node = directory.Find(hello.from.node);
+  if (!known_node.has_value()) return OkStatus();
+  if (known_node->store != hello.from.store) {
+    return InvalidArgument(fmt::format("{} called {}, which knows the node as {}", caller,
+                                       local_name, NameOf({known_node->node, known_node->store})));
   }
-  if (known->state == NodeState::kRemoved) {
+  if (known_node->state == NodeState::kRemoved) {
     return InvalidArgument(
-        fmt::format("{} called {}, but was removed from the cluster", caller, here));
+        fmt::format("{} called {}, but was removed from the cluster", caller, local_name));
   }
   return OkStatus();
 }

@@ -15,14 +15,14 @@ GroupMessage Message(uint64_t group, size_t bytes, bool is_urgent = false) {
 
 // Passes all queued frames to `reader` and returns the reassembled messages.
 std::vector<GroupMessage> Drain(MessageQueue* queue, FrameReader* reader) {
-  std::vector<GroupMessage> arrived;
+  std::vector<GroupMessage> received;
   MessageFrame frame;
   while (queue->TakeFrame(&frame)) {
     StatusOr<std::vector<GroupMessage>> messages = reader->Take(std::exchange(frame, {}));
     EXPECT_TRUE(messages.ok()) << messages.status();
-    for (GroupMessage& message : *messages) arrived.push_back(std::move(message));
+    for (GroupMessage& message : *messages) received.push_back(std::move(message));
   }
-  return arrived;
+  return received;
 }
 
 TEST(MessageQueueTest, MessagesOfAnySizeArriveInOrder) {
@@ -36,11 +36,11 @@ TEST(MessageQueueTest, MessagesOfAnySizeArriveInOrder) {
       sent.push_back(Message(i, bytes));
     }
     EXPECT_EQ(queue.Push(sent).dropped_count, 0u);
-    const std::vector<GroupMessage> arrived = Drain(&queue, &reader);
-    ASSERT_EQ(arrived.size(), sent.size());
+    const std::vector<GroupMessage> received = Drain(&queue, &reader);
+    ASSERT_EQ(received.size(), sent.size());
     for (size_t i = 0; i < sent.size(); ++i) {
-      EXPECT_EQ(arrived[i].group, sent[i].group);
-      EXPECT_TRUE(arrived[i].bytes == sent[i].bytes);
+      EXPECT_EQ(received[i].group, sent[i].group);
+      EXPECT_TRUE(received[i].bytes == sent[i].bytes);
     }
   }
 }
@@ -79,10 +79,10 @@ TEST(MessageQueueTest, FullQueueDropsNewMessagesButFavorsSmallOnes) {
   queue.Open();
   EXPECT_EQ(queue.Push({Message(1, 5'000), Message(2, 5'000), Message(3, 10)}).dropped_count, 1u);
   FrameReader reader(1 << 20);
-  const auto arrived = Drain(&queue, &reader);
-  ASSERT_EQ(arrived.size(), 2u);
-  EXPECT_EQ(arrived[0].group, GroupId(1));
-  EXPECT_EQ(arrived[1].group, GroupId(3));
+  const auto received = Drain(&queue, &reader);
+  ASSERT_EQ(received.size(), 2u);
+  EXPECT_EQ(received[0].group, GroupId(1));
+  EXPECT_EQ(received[1].group, GroupId(3));
   EXPECT_EQ(queue.Push(std::vector<GroupMessage>(300, Message(1, 0))).dropped_count, 100u);
   // An oversized message would make the receiver end the stream.
   MessageQueue narrow({.message_bytes_max = 100});

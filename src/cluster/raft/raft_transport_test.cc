@@ -56,10 +56,10 @@ TEST_F(RaftTransportTest, MessagesOfAllGroupsArriveInOrder) {
     sent.push_back({GroupId(1 + i % 7), std::string(i * i * 5, static_cast<char>(i))});
     one_.transport->Send(kTwo, {sent.back()});
   }
-  const auto arrived = two_.receiver.WaitForMessages(kOne, before + sent.size());
+  const auto received = two_.receiver.WaitForMessages(kOne, before + sent.size());
   for (size_t i = 0; i < sent.size(); ++i) {
-    EXPECT_EQ(arrived[before + i].group, sent[i].group);
-    EXPECT_TRUE(arrived[before + i].bytes == sent[i].bytes) << i;
+    EXPECT_EQ(received[before + i].group, sent[i].group);
+    EXPECT_TRUE(received[before + i].bytes == sent[i].bytes) << i;
   }
 }
 
@@ -94,11 +94,11 @@ TEST_F(RaftTransportTest, CrashedPeerIsReportedOnceAndReconnectedAfterRestart) {
   EXPECT_EQ(one_.receiver.WaitForLoss(kTwo), 1);
   one_.Send(2, {"to nobody"});
 
-  TestProcess again(2, address);
-  again.directory.Update({one_.Info(), again.Info()});
-  again.Start();
-  one_.Reach(&again);
-  again.Reach(&one_);
+  TestProcess restarted(2, address);
+  restarted.directory.Update({one_.Info(), restarted.Info()});
+  restarted.Start();
+  one_.Reach(&restarted);
+  restarted.Reach(&one_);
   EXPECT_EQ(one_.receiver.loss_count(kTwo), 1);
 }
 

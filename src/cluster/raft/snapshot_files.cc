@@ -125,12 +125,14 @@ StatusOr<SnapshotChunk> SnapshotReader::Next(size_t bytes_max) {
     if (!fd_) return ErrnoStatus("open", path, errno);
     chunk.bytes.resize(std::min<uint64_t>(bytes_max, file.size_bytes - offset_));
     for (size_t read = 0; read < chunk.bytes.size();) {
-      const ssize_t got = pread(fd_.get(), chunk.bytes.data() + read, chunk.bytes.size() - read,
-                                static_cast<off_t>(offset_ + read));
-      if (got < 0 && errno == EINTR) continue;
-      if (got < 0) return ErrnoStatus("read", path, errno);
-      if (got == 0) return Internal(fmt::format("{} was truncated while it was being read", path));
-      read += static_cast<size_t>(got);
+      const ssize_t bytes_read =
+          pread(fd_.get(), chunk.bytes.data() + read, chunk.bytes.size() - read,
+                static_cast<off_t>(offset_ + read));
+      if (bytes_read < 0 && errno == EINTR) continue;
+      if (bytes_read < 0) return ErrnoStatus("read", path, errno);
+      if (bytes_read == 0)
+        return Internal(fmt::format("{} was truncated while it was being read", path));
+      read += static_cast<size_t>(bytes_read);
     }
     offset_ += chunk.bytes.size();
     position_ += chunk.bytes.size();
@@ -161,8 +163,8 @@ Status SnapshotWriter::NextFile() {
     if (next_file_ == files_.size()) return OkStatus();
     const SnapshotFile& file = files_[next_file_++];
     VECTRON_RETURN_IF_ERROR(MakeFile(file));
-    missing_of_file_ = file.size_bytes;
-    if (missing_of_file_ > 0) return OkStatus();
+    file_bytes_remaining_ = file.size_bytes;
+    if (file_bytes_remaining_ > 0) return OkStatus();
   }
 }
 
@@ -178,9 +180,10 @@ Status SnapshotWriter::MakeFile(const SnapshotFile& file) {
 }
 
 Status SnapshotWriter::Write(const SnapshotChunk& chunk) {
-  const bool fits = chunk.begin == received_bytes_ && chunk.bytes.size() <= missing_of_file_ &&
-                    chunk.is_last == (chunk.bytes.size() == missing_bytes());
-  if (!fits || (chunk.bytes.empty() && !chunk.is_last)) {
+  const bool is_valid = chunk.begin == received_bytes_ &&
+                        chunk.bytes.size() <= file_bytes_remaining_ &&
+                        chunk.is_last == (chunk.bytes.size() == missing_bytes());
+  if (!is_valid || (chunk.bytes.empty() && !chunk.is_last)) {
     return InvalidArgument(fmt::format(
         "unexpected snapshot chunk of {} bytes at offset {}; {} bytes were received so far",
         chunk.bytes.size(), chunk.begin, received_bytes_));
@@ -196,8 +199,8 @@ Status SnapshotWriter::Write(const SnapshotChunk& chunk) {
     left.remove_prefix(static_cast<size_t>(written));
   }
   received_bytes_ += chunk.bytes.size();
-  missing_of_file_ -= chunk.bytes.size();
-  if (missing_of_file_ == 0) VECTRON_RETURN_IF_ERROR(NextFile());
+  file_bytes_remaining_ -= chunk.bytes.size();
+  if (file_bytes_remaining_ == 0) VECTRON_RETURN_IF_ERROR(NextFile());
   return chunk.is_last ? SyncDirectories() : OkStatus();
 }
 

@@ -79,7 +79,7 @@ class SnapshotWriter {
   uint64_t received_bytes_ = 0;
   size_t next_file_ = 0;
   net::OwnedFd fd_;  // The file being written, `files_[next_file_ - 1]`.
-  uint64_t missing_of_file_ = 0;
+  uint64_t file_bytes_remaining_ = 0;
 };
 
 }  // namespace vectron::cluster

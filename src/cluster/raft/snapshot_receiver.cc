@@ -32,13 +32,13 @@ StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::
   DropIdle(now);
   const Key key = KeyOf(offer);
   if (std::find(complete_.begin(), complete_.end(), key) != complete_.end()) return nullptr;
-  auto known = transfers_.find(key);
-  if (known == transfers_.end()) {
+  auto existing = transfers_.find(key);
+  if (existing == transfers_.end()) {
     VECTRON_ASSIGN_OR_RETURN(SnapshotWriter writer, Accept(offer));
     auto created = std::make_shared<IncomingTransfer>(IncomingTransfer{offer, std::move(writer)});
-    known = transfers_.emplace(key, std::move(created)).first;
+    existing = transfers_.emplace(key, std::move(created)).first;
   }
-  const std::shared_ptr<IncomingTransfer>& snapshot = known->second;
+  const std::shared_ptr<IncomingTransfer>& snapshot = existing->second;
   snapshot->stream = stream;
   snapshot->used_at = now;
   return snapshot;

@@ -19,8 +19,8 @@ Ballast::Ballast(const std::string& path, uint64_t reserve_bytes, LogFileSystem*
   const auto names = file_system->List(dir_);
   MutexLock lock(mutex_);
   // An existing file counts even if its size differs because of a crash or a changed setting.
-  held_ = names.ok() &&
-          std::find(names->begin(), names->end(), path.substr(dir_.size() + 1)) != names->end();
+  is_allocated_ = names.ok() && std::find(names->begin(), names->end(),
+                                          path.substr(dir_.size() + 1)) != names->end();
 }
 
 uint64_t Ballast::SizeFor(uint64_t reserve_bytes) {
@@ -29,13 +29,13 @@ uint64_t Ballast::SizeFor(uint64_t reserve_bytes) {
 
 void Ballast::Release() {
   MutexLock lock(mutex_);
-  if (!held_) return;
+  if (!is_allocated_) return;
   const Status removed = file_system_->Remove(path_);
   if (!removed.ok()) {
     VECTRON_LOG_WARN("{}", std::string(removed.message()));
     return;
   }
-  held_ = false;
+  is_allocated_ = false;
   VECTRON_LOG_WARN("{}: the disk is full; deleted this ballast file to free space", path_);
 }
 
@@ -46,9 +46,9 @@ void Ballast::ReleaseIfFull() {
 
 void Ballast::Allocate() {
   MutexLock lock(mutex_);
-  if (held_ || is_unsupported_ || bytes_ == 0) return;
+  if (is_allocated_ || is_unsupported_ || bytes_ == 0) return;
   const Status allocated = file_system_->Allocate(path_, bytes_);
-  held_ = allocated.ok();
+  is_allocated_ = allocated.ok();
   is_unsupported_ = ReasonOf(allocated) == Reason::kUnsupported;
   if (!allocated.ok()) VECTRON_LOG_WARN("{}", std::string(allocated.message()));
 }

@@ -32,7 +32,7 @@ class Ballast {
   uint64_t size_bytes() const { return bytes_; }
   bool held() const {
     MutexLock lock(mutex_);
-    return held_;
+    return is_allocated_;
   }
 
  private:
@@ -42,7 +42,7 @@ class Ballast {
   LogFileSystem* const file_system_;
 
   mutable Mutex mutex_;
-  bool held_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_allocated_ ABSL_GUARDED_BY(mutex_) = false;
   // The file system does not support preallocation.
   bool is_unsupported_ ABSL_GUARDED_BY(mutex_) = false;
 };

@@ -277,8 +277,8 @@ TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfLegacyUpgrade) {
     for (const LogDisk::PowerLoss& loss : PowerLosses()) {
       SCOPED_TRACE(::testing::Message() << loss.keep_percent << "% " << loss.keep_sizes
                                         << loss.keep_last << loss.keep_names);
-      const auto survived = disk.AfterPowerLoss(loss);
-      const Status opened = TryOpen(survived.get());
+      const auto recovered_disk = disk.AfterPowerLoss(loss);
+      const Status opened = TryOpen(recovered_disk.get());
       ASSERT_TRUE(opened.ok()) << opened;
       EXPECT_EQ(LastIndex(), appended_);
       EXPECT_TRUE(TryAppend(appended_ + 1).ok());
@@ -310,15 +310,15 @@ TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfSegmentCreation) {
     for (const LogDisk::PowerLoss& loss : losses) {
       SCOPED_TRACE(::testing::Message() << loss.keep_percent << "% " << loss.keep_sizes
                                         << loss.keep_last << loss.keep_names);
-      const auto survived = disk.AfterPowerLoss(loss);
-      const Status opened = TryOpen(survived.get());
+      const auto recovered_disk = disk.AfterPowerLoss(loss);
+      const Status opened = TryOpen(recovered_disk.get());
       ASSERT_TRUE(opened.ok()) << opened;
       EXPECT_GE(LastIndex(), acknowledged);
       EXPECT_LE(LastIndex(), sent);
       const uint64_t last = LastIndex();
       for (uint64_t i = last + 1; i < last + 5; ++i) ASSERT_TRUE(TryAppend(i).ok());
-      const auto again = survived->AfterPowerLoss(0);
-      ASSERT_TRUE(TryOpen(again.get()).ok());
+      const auto second_restart = recovered_disk->AfterPowerLoss(0);
+      ASSERT_TRUE(TryOpen(second_restart.get()).ok());
       EXPECT_EQ(LastIndex(), last + 4);
     }
   }

@@ -77,14 +77,14 @@ class PosixFile : public LogFile {
     std::string bytes(size, '\0');
     size_t done = 0;
     while (done < size) {
-      const ssize_t got =
+      const ssize_t bytes_read =
           pread(fd_, bytes.data() + done, size - done, static_cast<off_t>(offset + done));
-      if (got < 0) {
+      if (bytes_read < 0) {
         if (errno == EINTR) continue;
         return FromErrno("reading", path_);
       }
-      if (got == 0) break;
-      done += static_cast<size_t>(got);
+      if (bytes_read == 0) break;
+      done += static_cast<size_t>(bytes_read);
     }
     bytes.resize(done);
     return bytes;

@@ -58,16 +58,16 @@ bool LogWriter::IsStalled() {
 }
 
 std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
-  std::deque<Write> taken;
+  std::deque<Write> batch;
   size_t bytes = 0;
   while (!queue_.empty() &&
-         (taken.empty() || bytes + queue_.front().batch.bytes() <= kRecordBytes)) {
+         (batch.empty() || bytes + queue_.front().batch.bytes() <= kRecordBytes)) {
     bytes += queue_.front().batch.bytes();
-    taken.push_back(std::move(queue_.front()));
+    batch.push_back(std::move(queue_.front()));
     queue_.pop_front();
   }
   stalled_at_ = clock_->Now() + kLogStallTime + static_cast<int64_t>(bytes) * kLogStallTimePerByte;
-  return taken;
+  return batch;
 }
 
 // Merges `writes` into the first element's batch, where it stays for retries, and writes it.

@@ -192,16 +192,18 @@ TEST_F(ClusterTest, LaggingFollowerRejectsReadsAndIsNotElected) {
 TEST_F(ClusterTest, LeaderlessFollowerFailsRequestsBeforeDeadline) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  const int alone = cluster.LeaderOf(kGroup) % 3 + 1;
-  for (const int node : cluster.Nodes()) cluster.SetPaused(node, node != alone);
+  const int running_node = cluster.LeaderOf(kGroup) % 3 + 1;
+  for (const int node : cluster.Nodes()) cluster.SetPaused(node, node != running_node);
   cluster.Run(seconds(1));
   const Deadline deadline = cluster.clock().Now() + seconds(60);
   Status written;
   Status read;
-  cluster.host(alone).Propose(kGroup, {{}, "b"}, deadline,
-                              [&](StatusOr<Applied> result) { written = result.status(); });
-  cluster.host(alone).ReadIndex(kGroup, deadline,
-                                [&](StatusOr<LogIndex> index) { read = index.status(); });
+  cluster.host(running_node).Propose(kGroup, {{}, "b"}, deadline, [&](StatusOr<Applied> result) {
+    written = result.status();
+  });
+  cluster.host(running_node).ReadIndex(kGroup, deadline, [&](StatusOr<LogIndex> index) {
+    read = index.status();
+  });
   cluster.Run(seconds(1));
   EXPECT_EQ(ReasonOf(written), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(read), Reason::kUnavailable);

@@ -25,8 +25,8 @@ class UnsafeRecoveryTest : public testing::SimTest {
   // Writes at `node`, even if the old group has another leader.
   static bool WriteAt(SimCluster* cluster, int node, const std::string& command) {
     std::optional<StatusOr<Applied>> response;
-    const auto leads = [&] { return cluster->host(node).GetStatus(kGroup)->is_leader; };
-    if (!cluster->RunUntil(leads)) return false;
+    const auto is_leader = [&] { return cluster->host(node).GetStatus(kGroup)->is_leader; };
+    if (!cluster->RunUntil(is_leader)) return false;
     cluster->host(node).Propose(kGroup, {{}, command}, cluster->clock().Now() + seconds(2),
                                 [&](StatusOr<Applied> result) { response = std::move(result); });
     cluster->RunUntil([&] { return response.has_value(); });
@@ -96,16 +96,16 @@ TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   cluster.network().Isolate(NodeId(1), true);
   cluster.Restart(2);
   cluster.Restart(3);
-  const auto leads = [&](int node) { return cluster.host(node).GetStatus(kGroup)->is_leader; };
+  const auto is_leader = [&](int node) { return cluster.host(node).GetStatus(kGroup)->is_leader; };
   // Restarted members hibernate until they get a request.
   cluster.host(2).ReadIndex(kGroup, cluster.clock().Now() + seconds(1),
                             [](const StatusOr<LogIndex>&) {});
-  ASSERT_TRUE(cluster.RunUntil([&] { return leads(2) || leads(3); }));
-  ASSERT_TRUE(WriteAt(&cluster, leads(2) ? 2 : 3, "not of this group"));
+  ASSERT_TRUE(cluster.RunUntil([&] { return is_leader(2) || is_leader(3); }));
+  ASSERT_TRUE(WriteAt(&cluster, is_leader(2) ? 2 : 3, "not of this group"));
   const Term term = cluster.host(1).GetStatus(kGroup)->term;
   cluster.network().Isolate(NodeId(1), false);
   cluster.Run(seconds(5));
-  EXPECT_TRUE(leads(1));
+  EXPECT_TRUE(is_leader(1));
   EXPECT_EQ(cluster.host(1).GetStatus(kGroup)->term, term);
   ASSERT_TRUE(WriteAt(&cluster, 1, "c"));
   EXPECT_EQ(cluster.machine(1, kGroup).command_count(), 3u);

@@ -74,21 +74,21 @@ class OrderSearch {
     for (size_t i = first_; i < operations_.size() && operations_[i].begin <= first_end; ++i) {
       if (!done_[i]) first_end = std::min(first_end, operations_[i].end);
     }
-    std::vector<size_t> possible;
+    std::vector<size_t> candidates;
     for (size_t i = first_; i < operations_.size() && operations_[i].begin <= first_end; ++i) {
-      if (!done_[i]) possible.push_back(i);
+      if (!done_[i]) candidates.push_back(i);
     }
     if (needed_done >= furthest_) {
       furthest_ = needed_done;
-      stuck_ = possible;
+      stuck_ = candidates;
     }
     // Deletes with an unknown outcome are interchangeable, and only help a read that finds no
     // value.
     bool may_delete =
-        value != kAbsent && std::any_of(possible.begin(), possible.end(), [&](size_t i) {
+        value != kAbsent && std::any_of(candidates.begin(), candidates.end(), [&](size_t i) {
           return operations_[i].kind == Kind::kRead && operations_[i].value == kAbsent;
         });
-    for (const size_t i : possible) {
+    for (const size_t i : candidates) {
       const Operation& operation = operations_[i];
       if (operation.kind == Kind::kRead && operation.value != value) continue;
       if (operation.end == kNever && !std::exchange(may_delete, false)) continue;
@@ -166,8 +166,8 @@ StatusOr<History> ReadHistory(std::istream& lines) {
     uint64_t value = 0;
     if (entry["search"].get(found) == simdjson::SUCCESS) {
       if (entry["points"].get(points) != simdjson::SUCCESS) return malformed();
-      for (const auto each : points) {
-        if (each.get(point) != simdjson::SUCCESS) return malformed();
+      for (const auto point_entry : points) {
+        if (point_entry.get(point) != simdjson::SUCCESS) return malformed();
         const bool is_present = found[std::to_string(point)].get(value) == simdjson::SUCCESS;
         add(point, Kind::kRead, is_present ? value : kAbsent);
       }

@@ -68,9 +68,9 @@ TEST(HistoryTest, DetectsFalsifiedReadsInRandomHistories) {
       const auto before = static_cast<int64_t>(random.Below(4'000));
       const auto after = static_cast<int64_t>(random.Below(4'000));
       Operation operation{kRead, value, instant - before, instant + after};
-      const uint64_t dice = random.Below(10);
-      if (dice < 4) {
-        value = dice == 0 ? kAbsent : next_value++;
+      const uint64_t roll = random.Below(10);
+      if (roll < 4) {
+        value = roll == 0 ? kAbsent : next_value++;
         operation.kind = kWrite;
         operation.value = value;
         if (random.Below(5) == 0) operation.end = kNever;
@@ -115,8 +115,8 @@ TEST(HistoryTest, ParsesJsonLines) {
                                                     {kRead, kAbsent, 3, 4},
                                                     {kRead, 12, 5, 6}}));
   EXPECT_EQ(history->at(8), (std::vector<Operation>{{kRead, kAbsent, 5, 6}}));
-  std::istringstream wrong("{\"point\": 7}\n");
-  EXPECT_FALSE(ReadHistory(wrong).ok());
+  std::istringstream malformed("{\"point\": 7}\n");
+  EXPECT_FALSE(ReadHistory(malformed).ok());
 }
 
 }  // namespace

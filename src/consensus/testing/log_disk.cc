@@ -187,18 +187,18 @@ std::unique_ptr<LogDisk> LogDisk::AfterPowerLoss(const PowerLoss& loss) const {
       if (!loss.keep_names && !content->is_name_synced) continue;
       const size_t size = content->bytes.size();
       const size_t unsynced = size - content->synced;
-      const size_t kept = unsynced * static_cast<size_t>(loss.keep_percent) / 100;
+      const size_t kept_bytes = unsynced * static_cast<size_t>(loss.keep_percent) / 100;
       std::string& bytes = image[path];
       bytes = content->bytes;
       if (loss.keep_last) {
-        const size_t end = (size - kept) / kSectorBytes * kSectorBytes;
+        const size_t end = (size - kept_bytes) / kSectorBytes * kSectorBytes;
         for (size_t at = content->synced; at < end; ++at) bytes[at] = '\0';
-      } else if (loss.keep_sizes && kept < unsynced) {
-        const size_t end = (content->synced + kept) / kSectorBytes * kSectorBytes;
+      } else if (loss.keep_sizes && kept_bytes < unsynced) {
+        const size_t end = (content->synced + kept_bytes) / kSectorBytes * kSectorBytes;
         bytes.resize(std::max(content->synced, end));
         bytes.resize(size, '\0');
       } else {
-        bytes.resize(content->synced + kept);
+        bytes.resize(content->synced + kept_bytes);
       }
     }
   }

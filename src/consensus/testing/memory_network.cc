@@ -99,7 +99,7 @@ bool MemoryNetwork::Pump() {
     const TimePoint now = clock_->Now();
     while (!queue_.empty() && queue_.begin()->first.first <= now) {
       auto next = queue_.extract(queue_.begin());
-      if (held_.contains(next.mapped().to)) {
+      if (held_nodes_.contains(next.mapped().to)) {
         next.key().first = now + std::chrono::milliseconds(5);
         queue_.insert(std::move(next));
       } else {
@@ -112,7 +112,7 @@ bool MemoryNetwork::Pump() {
 }
 
 bool MemoryNetwork::IsCut(NodeId from, NodeId to) const {
-  return isolated_.contains(from) || isolated_.contains(to) || cuts_.contains({from, to});
+  return isolated_.contains(from) || isolated_.contains(to) || cut_links_.contains({from, to});
 }
 
 void MemoryNetwork::Deliver(Packet packet) {
@@ -139,8 +139,8 @@ void MemoryNetwork::Deliver(Packet packet) {
   if (!packet.dir.empty()) {
     const auto done = std::move(packet.done);
     const Status cut_off = MakeError(Reason::kUnavailable, "the network is partitioned");
-    const Status arrived = cut ? cut_off : DeliverSnapshot(&packet);
-    done(is_response_lost ? cut_off : arrived);
+    const Status delivery_status = cut ? cut_off : DeliverSnapshot(&packet);
+    done(is_response_lost ? cut_off : delivery_status);
   } else if (!cut) {
     receivers_[packet.to]->OnMessages(packet.from, std::move(packet.messages));
   }
@@ -167,26 +167,26 @@ TimePoint MemoryNetwork::NextDelivery() const {
 void MemoryNetwork::Cut(NodeId from, NodeId to, bool cut) {
   MutexLock lock(mutex_);
   if (cut) {
-    cuts_.emplace(from, to);
+    cut_links_.emplace(from, to);
   } else {
-    cuts_.erase({from, to});
+    cut_links_.erase({from, to});
   }
 }
 
 void MemoryNetwork::Hold(NodeId node, bool held) {
   MutexLock lock(mutex_);
   if (held) {
-    held_.insert(node);
+    held_nodes_.insert(node);
   } else {
-    held_.erase(node);
+    held_nodes_.erase(node);
   }
 }
 
 void MemoryNetwork::Heal() {
   MutexLock lock(mutex_);
-  held_.clear();
+  held_nodes_.clear();
   isolated_.clear();
-  cuts_.clear();
+  cut_links_.clear();
   loss_percent_ = 0;
   drop_snapshot_responses_ = false;
 }

@@ -95,8 +95,8 @@ class MemoryNetwork {
   std::map<NodeId, std::unique_ptr<NodeTransport>> transports_ ABSL_GUARDED_BY(mutex_);
   std::multimap<std::pair<TimePoint, uint64_t>, Packet> queue_ ABSL_GUARDED_BY(mutex_);
   std::set<NodeId> isolated_ ABSL_GUARDED_BY(mutex_);
-  std::set<std::pair<NodeId, NodeId>> cuts_ ABSL_GUARDED_BY(mutex_);
-  std::set<NodeId> held_ ABSL_GUARDED_BY(mutex_);
+  std::set<std::pair<NodeId, NodeId>> cut_links_ ABSL_GUARDED_BY(mutex_);
+  std::set<NodeId> held_nodes_ ABSL_GUARDED_BY(mutex_);
   std::set<NodeId> crashed_ ABSL_GUARDED_BY(mutex_);
   Random random_ ABSL_GUARDED_BY(mutex_);
   int loss_percent_ ABSL_GUARDED_BY(mutex_);

@@ -364,8 +364,9 @@ void RandomRun::CheckHibernation() {
   }
   const uint64_t messages = cluster_->network().message_count();
   cluster_->Run(seconds(2));
-  const uint64_t more = cluster_->network().message_count() - messages;
-  if (more > 0) Fail(fmt::format("{} messages in an idle group:{}", more, Describe()));
+  const uint64_t new_messages = cluster_->network().message_count() - messages;
+  if (new_messages > 0)
+    Fail(fmt::format("{} messages in an idle group:{}", new_messages, Describe()));
 }
 
 void RandomRun::CheckWrites() {

@@ -67,7 +67,7 @@ void RandomRun::InjectFault() {
     case Kind::kCrash:
       return CrashFor(node, RandomDuration(fault_ms_max_));
     case Kind::kCrashAll:
-      for (const int each : cluster_->Nodes()) CrashFor(each, RandomDuration(500));
+      for (const int victim : cluster_->Nodes()) CrashFor(victim, RandomDuration(500));
       return;
     case Kind::kIsolate:
       return Isolate(node);

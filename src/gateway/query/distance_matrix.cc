@@ -50,7 +50,8 @@ class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
     const size_t first = matrix_.nearest.size();
     const size_t count = std::min({sample_.size() - first, batch_count_max_,
                                    std::max<size_t>(kBatchFilterBytes / filter_.ByteSize(), 1)});
-    if (Status fits = batch_memory_.Add(count * filter_.ByteSize()); !fits.ok()) return done_(fits);
+    if (Status charge_status = batch_memory_.Add(count * filter_.ByteSize()); !charge_status.ok())
+      return done_(charge_status);
     std::vector<QueryTree> trees(count);
     for (size_t i = 0; i < count; ++i) {
       QueryTree& tree = trees[i];
@@ -73,11 +74,12 @@ class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
   void OnRows(SearchReport report) {
     batch_memory_.Release();
     report.memory.reset();  // The matrix is charged instead.
-    if (Status fits = matrix_.memory->Add(MemoryBytes(report)); !fits.ok()) return done_(fits);
+    if (Status charge_status = matrix_.memory->Add(MemoryBytes(report)); !charge_status.ok())
+      return done_(charge_status);
     MergeSessionToken(report.token, &matrix_.token);
     for (std::vector<ScoredRecord>& hits : report.results) {
-      const PointId& own = matrix_.ids[matrix_.nearest.size()];
-      std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.record.id == own; });
+      const PointId& sample_id = matrix_.ids[matrix_.nearest.size()];
+      std::erase_if(hits, [&](const ScoredRecord& hit) { return hit.record.id == sample_id; });
       if (hits.size() > request_.limit) hits.resize(request_.limit);
       matrix_.nearest.push_back(std::move(hits));
     }

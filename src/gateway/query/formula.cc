@@ -53,9 +53,9 @@ Status CheckDecay(const Expression& term) {
         fmt::format("the scale of a decay is {}, it must be above 0", term.scale));
   }
   const bool is_linear = term.op == Op::kLinearDecay;
-  const bool fits =
+  const bool is_valid =
       is_linear ? term.midpoint >= 0 && term.midpoint <= 1 : term.midpoint > 0 && term.midpoint < 1;
-  if (fits) return OkStatus();
+  if (is_valid) return OkStatus();
   return InvalidArgument(
       fmt::format("the midpoint of a decay is {}, it must be between 0 and 1", term.midpoint));
 }
@@ -208,9 +208,9 @@ StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const Subject& 
     }
     case Op::kCondition: {
       const FilterSubject seen{&subject.record.id, subject.record.payload, {}};
-      VECTRON_ASSIGN_OR_RETURN(const bool holds,
+      VECTRON_ASSIGN_OR_RETURN(const bool matches,
                                MatchesParsed(conditions_.at(&term), seen, subject.payload));
-      return holds ? 1 : 0;
+      return matches ? 1 : 0;
     }
     case Op::kField:
     case Op::kTimeField:

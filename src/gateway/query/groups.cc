@@ -74,13 +74,14 @@ FilterRef GroupCollector::NextFilter() const {
   const std::string path = options_.path.ToString();
   std::vector<FilterRef> filters = {WithField(path)};
   if (!seen_.empty()) filters.push_back(WithoutIds({seen_.begin(), seen_.end()}));
-  std::vector<FilterValue> listed;
+  std::vector<FilterValue> group_values;
   for (size_t i = 0; i < (has_enough() ? best_count() : groups_.size()); ++i) {
     const bool is_full = groups_[i].hits.size() == options_.group_size;
-    if (is_full != has_enough()) listed.push_back(groups_[i].value);
+    if (is_full != has_enough()) group_values.push_back(groups_[i].value);
   }
-  if (!listed.empty()) {
-    filters.push_back(has_enough() ? WithValueIn(path, listed) : WithValueNotIn(path, listed));
+  if (!group_values.empty()) {
+    filters.push_back(has_enough() ? WithValueIn(path, group_values)
+                                   : WithValueNotIn(path, group_values));
   }
   return AllOf(filters);
 }
@@ -103,9 +104,9 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload
     for (ScoredRecord& hit : hits_) hit.record.payload.clear();
   }
   size_t bytes = 0;
-  std::vector<GroupsReport::Group> taken;
+  std::vector<GroupsReport::Group> result;
   for (Group& group : groups_) {
-    GroupsReport::Group& output = taken.emplace_back();
+    GroupsReport::Group& output = result.emplace_back();
     output.value = std::move(group.value);
     for (const size_t hit : group.hits) {
       bytes += ContentBytes(hits_[hit].record);
@@ -119,7 +120,7 @@ StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload
       output.hits.push_back(hits_[hit]);
     }
   }
-  return taken;
+  return result;
 }
 
 std::optional<PointId> PointIdOf(const AggregationValue& value) {

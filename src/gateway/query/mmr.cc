@@ -25,8 +25,9 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
   std::vector<Candidate> candidates;
   for (size_t i = 0; i < hits.size(); ++i) {
     const std::vector<NamedVector>& vectors = hits[i].record.vectors;
-    const auto it = std::find_if(vectors.begin(), vectors.end(),
-                                 [&](const NamedVector& each) { return each.name == config.name; });
+    const auto it = std::find_if(
+        vectors.begin(), vectors.end(),
+        [&](const NamedVector& named_vector) { return named_vector.name == config.name; });
     // The vector was deleted from the point concurrently.
     if (it == vectors.end()) continue;
     Candidate& candidate = candidates.emplace_back();
@@ -51,21 +52,21 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
 std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> hits, const VectorConfig& config,
                                         float diversity, size_t count) {
   std::vector<Candidate> candidates = CandidatesOf(hits, config);
-  std::vector<ScoredRecord> chosen;
+  std::vector<ScoredRecord> selected;
   // The nearest hit is always selected first.
   size_t best = 0;
-  while (chosen.size() < count && !candidates.empty()) {
-    const Candidate taken = std::move(candidates[best]);
+  while (selected.size() < count && !candidates.empty()) {
+    const Candidate best_candidate = std::move(candidates[best]);
     candidates.erase(candidates.begin() + static_cast<ptrdiff_t>(best));
-    chosen.push_back(std::move(hits[taken.position]));
-    if (chosen.size() == count) break;
+    selected.push_back(std::move(hits[best_candidate.position]));
+    if (selected.size() == count) break;
     float score_max = -std::numeric_limits<float>::infinity();
     best = 0;
     for (size_t i = 0; i < candidates.size(); ++i) {
       Candidate& candidate = candidates[i];
-      if (!ChargeWork(work::kStep)) return chosen;
-      candidate.similarity_max =
-          std::max(candidate.similarity_max, Similarity(config, candidate.vector, taken.vector));
+      if (!ChargeWork(work::kStep)) return selected;
+      candidate.similarity_max = std::max(
+          candidate.similarity_max, Similarity(config, candidate.vector, best_candidate.vector));
       const float score =
           (1 - diversity) * candidate.relevance - diversity * candidate.similarity_max;
       if (score <= score_max) continue;
@@ -73,7 +74,7 @@ std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> hits, const Ve
       best = i;
     }
   }
-  return chosen;
+  return selected;
 }
 
 }  // namespace vectron::gateway

@@ -226,10 +226,10 @@ TEST_F(QueryExecutionTest, AppliesThresholdAndOffsetToOuterQuery) {
   fused.limit = 10;
   const float threshold = all.at(2).score;
   fused.params.set_score_threshold(threshold);
-  const auto passing = std::count_if(
+  const auto match_count = std::count_if(
       all.begin(), all.end(), [&](const ScoredRecord& hit) { return hit.score >= threshold; });
-  EXPECT_LT(passing, 10);
-  EXPECT_EQ(std::ssize(HitsOf(fused)), passing);
+  EXPECT_LT(match_count, 10);
+  EXPECT_EQ(std::ssize(HitsOf(fused)), match_count);
 }
 
 TEST_F(QueryExecutionTest, ErrorsIdentifyTheSubquery) {
@@ -330,9 +330,9 @@ TEST_F(QueryExecutionTest, FillsAllGroupsWhenOneGroupDominates) {
       EXPECT_EQ(group.hits[0].record.payload, "");
       if (!std::holds_alternative<std::string>(group.value)) continue;
       // The group's hits match those of a search filtered to that group.
-      QueryTree within = Nearest({1, 0}, 3);
-      within.filter = TagFilter(std::get<std::string>(group.value));
-      EXPECT_EQ(group.hits[2].score, HitsOf(within).at(2).score);
+      QueryTree group_query = Nearest({1, 0}, 3);
+      group_query.filter = TagFilter(std::get<std::string>(group.value));
+      EXPECT_EQ(group.hits[2].score, HitsOf(group_query).at(2).score);
     }
     ASSERT_TRUE(Await<bool>([&](auto done) {
                   gateway_->DropCollection(kName, kNoDeadline, std::move(done));

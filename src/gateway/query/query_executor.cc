@@ -502,7 +502,8 @@ void QueryExecutor::SendResults() {
     for (ScoredRecord& hit : node->hits) Trim(select_, &hit.record);
     report_.results[node->position] = std::move(node->hits);
   }
-  if (Status fits = CheckResponseSize(report_.results, limits_); !fits.ok()) return Fail(fits);
+  if (Status size_status = CheckResponseSize(report_.results, limits_); !size_status.ok())
+    return Fail(size_status);
   hits_memory_.Release();  // The report is charged instead.
   reply_(std::move(report_));
 }

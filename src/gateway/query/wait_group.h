@@ -24,8 +24,8 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
  public:
   using Then = absl::AnyInvocable<void(Status)>;
 
-  static std::shared_ptr<WaitGroup> Begin(Then then) {
-    return std::shared_ptr<WaitGroup>(new WaitGroup(std::move(then)));
+  static std::shared_ptr<WaitGroup> Begin(Then on_done) {
+    return std::shared_ptr<WaitGroup>(new WaitGroup(std::move(on_done)));
   }
 
   // Adds a call and returns its callback, which stores the result in `slot`. `slot` must remain
@@ -53,7 +53,7 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
   void Wait() { Finished(); }
 
  private:
-  explicit WaitGroup(Then then) : then_(std::move(then)) {}
+  explicit WaitGroup(Then on_done) : on_done_(std::move(on_done)) {}
 
   void Fail(Status status) {
     MutexLock lock(mutex_);
@@ -66,11 +66,11 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
       MutexLock lock(mutex_);
       status = std::move(status_);
     }
-    std::exchange(then_, nullptr)(std::move(status));
+    std::exchange(on_done_, nullptr)(std::move(status));
   }
 
   std::atomic<size_t> pending_{1};  // Starts at 1 for the pending call to Wait.
-  Then then_;
+  Then on_done_;
   Mutex mutex_;
   Status status_ ABSL_GUARDED_BY(mutex_);
 };

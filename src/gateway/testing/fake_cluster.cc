@@ -15,9 +15,9 @@ Record MakeSelectedRecord(const Point& point, uint64_t version, const Select& se
   record.payload = *ProjectPayload(point.payload, select);
   for (const NamedVector& vector : point.vectors) {
     const auto& names = select.vector_names;
-    const bool named =
+    const bool is_requested =
         names.empty() || std::find(names.begin(), names.end(), vector.name) != names.end();
-    if (select.vectors && named) record.vectors.push_back(vector);
+    if (select.vectors && is_requested) record.vectors.push_back(vector);
   }
   return record;
 }
@@ -152,7 +152,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
  private:
   void WriteNow(cluster::WriteRequest request, Callback<WriteResult> done) {
     StatusOr<WriteResult> result;
-    std::function<void()> then;
+    std::function<void()> callback;
     {
       MutexLock lock(cluster_.mutex_);
       cluster_.writes_.push_back(request);
@@ -167,10 +167,10 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
         shard->faults.pop_front();
         if (fault.after_applying) (void)cluster_.Apply(request, shard);
         result = fault.status;
-        then = std::move(fault.then);
+        callback = std::move(fault.then);
       }
     }
-    if (then) then();
+    if (callback) callback();
     done(std::move(result));
   }
 
@@ -253,8 +253,8 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
       ++result.point_count;
       const auto& indices = vector->indices;
       for (size_t i = 0; i < spec->indices.size(); ++i) {
-        const bool has = std::binary_search(indices.begin(), indices.end(), spec->indices[i]);
-        result.counts[i].second += has ? 1 : 0;
+        const bool has_index = std::binary_search(indices.begin(), indices.end(), spec->indices[i]);
+        result.counts[i].second += has_index ? 1 : 0;
       }
     }
     return result;
@@ -310,14 +310,14 @@ void FakeCluster::Inject(ShardId shard, Fault fault, int times) {
   for (int i = 0; i < times; ++i) shards_.at(shard).faults.push_back(fault);
 }
 
-void FakeCluster::AfterRead(ShardId shard, std::function<void()> then) {
+void FakeCluster::AfterRead(ShardId shard, std::function<void()> callback) {
   MutexLock lock(mutex_);
-  shards_.at(shard).after_read = std::move(then);
+  shards_.at(shard).after_read = std::move(callback);
 }
 
-void FakeCluster::BeforeRead(ShardId shard, std::function<void(NodeId)> then) {
+void FakeCluster::BeforeRead(ShardId shard, std::function<void(NodeId)> callback) {
   MutexLock lock(mutex_);
-  shards_.at(shard).before_read = std::move(then);
+  shards_.at(shard).before_read = std::move(callback);
 }
 
 void FakeCluster::FreezeOtherReplicas(ShardId id, NodeId node) {
@@ -647,10 +647,10 @@ const FakeCluster::State& FakeCluster::ReplicaStateFor(NodeId node,
                                                        Shard* shard) {
   const auto held = shard->held.find(node);
   if (held == shard->held.end()) return shard->state;
-  const bool is_enough = read.consistency == Consistency::kSession
-                             ? LogIndex(held->second.index) >= read.min_index
-                             : read.consistency == Consistency::kEventual;
-  if (is_enough) return held->second;
+  const bool is_satisfied = read.consistency == Consistency::kSession
+                                ? LogIndex(held->second.index) >= read.min_index
+                                : read.consistency == Consistency::kEventual;
+  if (is_satisfied) return held->second;
   shard->held.erase(held);
   return shard->state;
 }

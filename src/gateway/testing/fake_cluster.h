@@ -35,10 +35,11 @@ class FakeCluster final : public cluster::PlacementApi {
     std::function<void()> then;   // Runs before a write's response is delivered.
   };
   void Inject(ShardId shard, Fault fault, int times = 1);
-  // Runs `then` once, after the shard executes its next read and before it responds.
-  void AfterRead(ShardId shard, std::function<void()> then);
-  // Runs `then` once, after the shard's next read obtains its read index and before it executes.
-  void BeforeRead(ShardId shard, std::function<void(NodeId)> then);
+  // Runs `callback` once, after the shard executes its next read and before it responds.
+  void AfterRead(ShardId shard, std::function<void()> callback);
+  // Runs `callback` once, after the shard's next read obtains its read index and before it
+  // executes.
+  void BeforeRead(ShardId shard, std::function<void(NodeId)> callback);
   // Freezes the shard's replicas on all nodes except `node`. Each one catches up when a read
   // requires newer data.
   void FreezeOtherReplicas(ShardId shard, NodeId node);

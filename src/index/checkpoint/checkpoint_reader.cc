@@ -90,15 +90,15 @@ Status CheckpointReader::ReserveSlots(const CheckpointFile& file) {
 Status CheckpointReader::CheckOptions(const CheckpointFile& file) const {
   const IndexOptions& options = core_.options;
   const CheckpointHeader& header = file.header();
-  const auto differs = [&](const char* what, uint64_t stored, uint64_t configured) {
+  const auto mismatch_error = [&](const char* what, uint64_t stored, uint64_t configured) {
     return InvalidArgument(fmt::format("checkpoint {} was written with {} {}, not {}", file.path(),
                                        what, stored, configured));
   };
   if (header.dimension != options.dimension) {
-    return differs("dimension", header.dimension, options.dimension);
+    return mismatch_error("dimension", header.dimension, options.dimension);
   }
-  if (header.m != options.m) return differs("m", header.m, options.m);
-  if (header.seed != options.seed) return differs("seed", header.seed, options.seed);
+  if (header.m != options.m) return mismatch_error("m", header.m, options.m);
+  if (header.seed != options.seed) return mismatch_error("seed", header.seed, options.seed);
   if (header.metric != static_cast<uint8_t>(options.metric)) {
     return InvalidArgument(fmt::format("checkpoint {} was written with a metric other than {}",
                                        file.path(), MetricName(options.metric)));
@@ -129,9 +129,10 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
               dimension * sizeof(float));
   const bool integral = prefix.integral != 0;
   for (size_t d = 0; d < dimension; ++d) {
-    const bool fits = integral ? low[d] == 0 && range[d] == 255
-                               : std::isfinite(low[d]) && std::isfinite(range[d]) && range[d] >= 0;
-    if (!fits) return file.CorruptionError(block, "invalid quantizer ranges");
+    const bool is_valid = integral
+                              ? low[d] == 0 && range[d] == 255
+                              : std::isfinite(low[d]) && std::isfinite(range[d]) && range[d] >= 0;
+    if (!is_valid) return file.CorruptionError(block, "invalid quantizer ranges");
   }
   if (prefix.sample_count == 0 || (integral && core_.options.metric == Metric::kCosine)) {
     return file.CorruptionError(block, "invalid quantizer ranges");

@@ -201,8 +201,9 @@ TEST_F(CheckpointRuns, RejectsMissingOrExtraRuns) {
       parts->blocks.erase(parts->blocks.begin() + at, parts->blocks.begin() + at + 2);
     });
     ExpectCorrupt([&](Parts* parts) {
-      const std::vector<Block> again(parts->blocks.begin() + at, parts->blocks.begin() + at + 2);
-      parts->blocks.insert(parts->blocks.begin() + at, again.begin(), again.end());
+      const std::vector<Block> duplicates(parts->blocks.begin() + at,
+                                          parts->blocks.begin() + at + 2);
+      parts->blocks.insert(parts->blocks.begin() + at, duplicates.begin(), duplicates.end());
     });
   }
   ExpectCorrupt([](Parts* parts) { ++parts->header.slot_count; });

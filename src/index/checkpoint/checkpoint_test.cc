@@ -182,16 +182,16 @@ TEST(Checkpoint, SnapshotPinsOnlyItsOwnSlots) {
   ASSERT_TRUE(loaded.ok()) << loaded.status();
   EXPECT_EQ(ContentOf(**loaded), expected);
   // A second snapshot still pins its slots after the first is released.
-  const auto then = ContentOf(*index);
+  const auto saved_content = ContentOf(*index);
   auto second = index->TakeSnapshot();
   snapshot.reset();
   for (const Slot slot : slots) index->Delete(slot);
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, kCount);
   ASSERT_TRUE(index->WriteCheckpoint(*second, file.path(), 0).ok());
-  const auto again = VectorIndex::Load(options, file.path());
-  ASSERT_TRUE(again.ok()) << again.status();
-  EXPECT_EQ(ContentOf(**again), then);
+  const auto reloaded = VectorIndex::Load(options, file.path());
+  ASSERT_TRUE(reloaded.ok()) << reloaded.status();
+  EXPECT_EQ(ContentOf(**reloaded), saved_content);
   second.reset();
   ConsolidateAll(*index);
   EXPECT_EQ(index->Stats().deleted_count, 0u);

@@ -46,7 +46,7 @@ double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t s
   filter.Sample(slot_count, kMatches, slot_count / kDivisor, &matches);
   if (matches.size() < kMatchesMin) return 0;
   std::vector<Slot> neighbors;
-  size_t checked = 0;
+  size_t checked_count = 0;
   size_t passed = 0;
   for (const Slot match : matches) {
     if (!(graph.State(match) & Graph::kLinked)) continue;
@@ -54,13 +54,13 @@ double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t s
     const size_t passed_before = passed;
     for (const Slot neighbor : neighbors) {
       if (neighbor >= slot_count) continue;
-      ++checked;
+      ++checked_count;
       passed += filter.Passes(neighbor);
     }
     if (passed == passed_before) return 0;  // This match is isolated.
   }
   const double fraction =
-      checked > 0 ? static_cast<double>(passed) / static_cast<double>(checked) : 0;
+      checked_count > 0 ? static_cast<double>(passed) / static_cast<double>(checked_count) : 0;
   return fraction >= kPassedMin ? fraction : 0;
 }
 
@@ -76,9 +76,9 @@ double CostOf(FilterPlan plan, const FilterTask& task, const PlanCosts& costs) {
              matches * (kScanMatch + row);
     }
     case FilterPlan::kTwoHop: {
-      const double checked =
+      const double checked_count =
           std::min(kRevisitFactor * degree / EffectiveSelectivity(task), degree * degree);
-      return ef * (kTwoHopExpansions * costs.expand + checked * costs.filter_check);
+      return ef * (kTwoHopExpansions * costs.expand + checked_count * costs.filter_check);
     }
     case FilterPlan::kInline:
     case FilterPlan::kAuto:

@@ -419,8 +419,8 @@ TEST_P(EveryPlan, AppliesBothBitmapAndPredicate) {
 
 TEST_P(EveryPlan, EmptyOrOutOfRangeBitmapReturnsNoHits) {
   const Bitmap empty(roaring_bitmap_create());
-  const Bitmap beyond(roaring_bitmap_from_range(kCount, kCount + 1000, 1));
-  for (const Bitmap* bitmap : {&empty, &beyond}) {
+  const Bitmap out_of_range(roaring_bitmap_from_range(kCount, kCount + 1000, 1));
+  for (const Bitmap* bitmap : {&empty, &out_of_range}) {
     SearchOptions options;
     options.filter_slots = bitmap->get();
     options.filter_plan = GetParam();

@@ -165,9 +165,9 @@ TraversalResult FilteredGraphSearch::FloodFill(const Prepared& query, uint64_t m
   scratch_.pool.Reset(ef);
   for (size_t first = 0; first < flooded_.size(); first += kBatch) {
     const size_t end = std::min(first + kBatch, flooded_.size());
-    size_t gathered = 0;
-    for (size_t i = first; i < end; ++i) Gather(flooded_[i], &gathered);
-    MeasureIntoPool(query, gathered);
+    size_t candidate_count = 0;
+    for (size_t i = first; i < end; ++i) Gather(flooded_[i], &candidate_count);
+    MeasureIntoPool(query, candidate_count);
   }
   return ExpandTwoHops(query, {.width = ef});
 }

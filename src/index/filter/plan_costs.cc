@@ -68,14 +68,14 @@ double ScanOnce(const CostSample& sample, const Prepared& query, const std::vect
   best->Reset(kBest);
   const std::byte* rows[2][kRowsPerBatch];
   float distances[kRowsPerBatch];
-  size_t living = 0;
+  size_t live_count = 0;
   const size_t chunks = slots.size() / kRowsPerChunk;
   const double cost = MedianCost(sample.clock, chunks, [&](size_t chunk) {
     for (size_t batch = 0; batch * kRowsPerBatch < kRowsPerChunk; ++batch) {
       const Slot* first = &slots[chunk * kRowsPerChunk + batch * kRowsPerBatch];
       for (size_t i = 0; i < kRowsPerBatch; ++i) {
         // A real scan also tests the live bit of each slot.
-        living += sample.live.Test(first[i]);
+        live_count += sample.live.Test(first[i]);
         rows[batch % 2][i] = sample.scorer.Row(first[i]);
         sample.scorer.Prefetch(rows[batch % 2][i]);
       }
@@ -87,7 +87,8 @@ double ScanOnce(const CostSample& sample, const Prepared& query, const std::vect
     }
     return kRowsPerChunk - kRowsPerBatch;
   });
-  best->Insert(0, static_cast<Slot>(living));  // Keeps the compiler from optimizing the count away.
+  best->Insert(
+      0, static_cast<Slot>(live_count));  // Keeps the compiler from optimizing the count away.
   return cost;
 }
 
@@ -127,19 +128,19 @@ double MeasureFilterCheck(const CostSample& sample, const std::vector<Slot>& nod
   const double cost = MedianCost(sample.clock, nodes.size(), [&](size_t i) {
     sample.graph.CopyLinks(nodes[i], 0, &between);
     for (const Slot node : between) PrefetchLinks(sample.graph, node);
-    size_t checked = 0;
+    size_t checked_count = 0;
     for (const Slot node : between) {
       if (node >= sample.slot_count) continue;
       const std::atomic<Slot>* links = sample.graph.BaseLinks(node);
       for (uint32_t l = 0; l < degree; ++l) {
         const Slot neighbor = links[l].load(std::memory_order_acquire);
         if (neighbor == kNoSlot) break;
-        ++checked;
+        ++checked_count;
         if (neighbor >= sample.slot_count || scratch->visited.Contains(neighbor)) continue;
         passed += sample.live.Test(neighbor);
       }
     }
-    return checked;
+    return checked_count;
   });
   // Keeps the compiler from optimizing the count away.
   scratch->slots[0] = static_cast<Slot>(passed);
@@ -197,8 +198,8 @@ std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScrat
 }
 
 bool PlanCostCache::IsKnown(uint64_t linked, uint64_t row_bytes) const {
-  const uint64_t known = linked_.load(std::memory_order_relaxed);
-  return linked < 2 * known && known < 2 * linked &&
+  const uint64_t measured_linked = linked_.load(std::memory_order_relaxed);
+  return linked < 2 * measured_linked && measured_linked < 2 * linked &&
          row_bytes == row_bytes_.load(std::memory_order_relaxed);
 }
 

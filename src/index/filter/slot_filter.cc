@@ -82,10 +82,10 @@ uint64_t SlotFilter::EstimateCount(uint64_t slot_count, uint64_t live_count) {
     } else {
       std::vector<Slot> passed;
       constexpr uint64_t kTries = kEstimateSample * kTriesFactor;
-      const size_t checked = slots_ != nullptr
-                                 ? SampleBitmap(slot_count, kEstimateSample, kTries, &passed)
-                                 : SampleLive(slot_count, kEstimateSample, kTries, &passed);
-      count_ = checked > 0 ? all * passed.size() / checked : 0;
+      const size_t checked_count = slots_ != nullptr
+                                       ? SampleBitmap(slot_count, kEstimateSample, kTries, &passed)
+                                       : SampleLive(slot_count, kEstimateSample, kTries, &passed);
+      count_ = checked_count > 0 ? all * passed.size() / checked_count : 0;
     }
   }
   return std::min(*count_, live_count);
@@ -110,7 +110,7 @@ size_t SlotFilter::SampleBitmap(uint64_t slot_count, size_t count, uint64_t trie
   Random random(slot_count);
   roaring_uint32_iterator_t iterator;
   roaring_init_iterator(slots_, &iterator);
-  size_t checked = 0;
+  size_t checked_count = 0;
   for (uint64_t i = 0; i < tries && slots->size() < count; ++i) {
     if (!ChargeWork(work::kLookup)) break;
     const uint64_t container = random.Below(static_cast<uint64_t>(containers.size));
@@ -118,10 +118,10 @@ size_t SlotFilter::SampleBitmap(uint64_t slot_count, size_t count, uint64_t trie
                                             (random.Next() & 0xffff));
     if (!roaring_move_uint32_iterator_equalorlarger(&iterator, from)) continue;
     const Slot slot = iterator.current_value;
-    ++checked;
+    ++checked_count;
     if (slot < slot_count && Passes(slot)) slots->push_back(slot);
   }
-  return checked;
+  return checked_count;
 }
 
 // The first samples are independent. Later ones are taken in runs of consecutive slots, which are
@@ -132,7 +132,7 @@ size_t SlotFilter::SampleLive(uint64_t slot_count, size_t count, uint64_t tries,
   constexpr uint64_t kRun = 64;
   if (slot_count == 0) return 0;
   Random random(slot_count);
-  size_t checked = 0;
+  size_t checked_count = 0;
   uint64_t place = 0;
   for (uint64_t i = 0; i < tries && slots->size() < count; ++i) {
     if (!ChargeWork(work::kLookup)) break;
@@ -140,10 +140,10 @@ size_t SlotFilter::SampleLive(uint64_t slot_count, size_t count, uint64_t tries,
         i < kRandomSamples || i % kRun == 0 ? random.Below(slot_count) : (place + 1) % slot_count;
     const auto slot = static_cast<Slot>(place);
     if (!live_.Test(slot)) continue;
-    ++checked;
+    ++checked_count;
     if (Passes(slot)) slots->push_back(slot);
   }
-  return checked;
+  return checked_count;
 }
 
 }  // namespace vectron::index

@@ -127,10 +127,10 @@ TEST(CandidatePool, ExpandsEachCandidateOnceInPeekOrder) {
       EXPECT_EQ(peeked, first);
     }
     uint32_t slot = 0;
-    const bool more = pool.ExpandNext(&slot);
-    ASSERT_EQ(more, !waiting.empty());
-    if (!more && inserted == 300) break;
-    if (!more) continue;
+    const bool has_next = pool.ExpandNext(&slot);
+    ASSERT_EQ(has_next, !waiting.empty());
+    if (!has_next && inserted == 300) break;
+    if (!has_next) continue;
     EXPECT_EQ(slot, waiting.front());
     EXPECT_TRUE(expanded.insert(slot).second);
   }

@@ -28,14 +28,14 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
   if (!mutex_.TryLock()) return false;
   ReleaseHeld();
   const bool freed_unlinked = FreeUnlinked(freed);
-  bool worked = true;
+  bool made_progress = true;
   switch (phase_) {
     case Phase::kIdle:
-      worked = Begin();
+      made_progress = Begin();
       break;
     case Phase::kWaitForBuilders:
-      worked = context_.epochs.Passed(epoch_);
-      if (!worked) break;
+      made_progress = context_.epochs.Passed(epoch_);
+      if (!made_progress) break;
       context_.graph.entry_points().Remove(context_.removing);
       context_.graph.max_norm_nodes().Remove(context_.removing);
       next_slot_ = 0;
@@ -56,22 +56,22 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
       phase_ = Phase::kWaitForReaders;
       break;
     case Phase::kWaitForReaders:
-      worked = context_.epochs.Passed(epoch_);
-      if (!worked) break;
+      made_progress = context_.epochs.Passed(epoch_);
+      if (!made_progress) break;
       Free(freed);
       scratch_.reset();
       phase_ = Phase::kIdle;
       break;
   }
   mutex_.Unlock();
-  return worked || freed_unlinked;
+  return made_progress || freed_unlinked;
 }
 
 bool Consolidator::Expedite(uint64_t sequence) {
   MutexLock lock(mutex_);
   if (oldest_removing_ < sequence || !unlinked_.empty()) return false;
   const auto is_older = [sequence](const Dead& dead) { return dead.sequence < sequence; };
-  if (std::any_of(held_.begin(), held_.end(), is_older)) return false;
+  if (std::any_of(deferred_.begin(), deferred_.end(), is_older)) return false;
   MutexLock dead_lock(dead_mutex_);
   is_expedited_ = std::any_of(dead_.begin(), dead_.end(), is_older);
   return !is_expedited_;
@@ -81,7 +81,7 @@ bool Consolidator::Begin() {
   const uint64_t indexed_vector_count =
       context_.indexed_vector_count.load(std::memory_order_relaxed);
   const uint64_t dead =
-      context_.dead_count.load(std::memory_order_relaxed) - held_.size() - unlinked_.size();
+      context_.dead_count.load(std::memory_order_relaxed) - deferred_.size() - unlinked_.size();
   const uint64_t obstructed = context_.obstructed_count.load(std::memory_order_relaxed);
   const bool is_obstructed =
       obstructed > 0 && obstructed * kListsPerObstructedSearch >= indexed_vector_count;
@@ -89,8 +89,8 @@ bool Consolidator::Begin() {
   if (dead == 0 || (!is_urgent && dead * kDeadDivisor < indexed_vector_count)) return false;
   context_.obstructed_count.store(0, std::memory_order_relaxed);
   TakeDead();
-  if (removing_.empty()) return false;
-  for (const Slot slot : removing_) context_.removing.Set(slot);
+  if (removing_slots_.empty()) return false;
+  for (const Slot slot : removing_slots_) context_.removing.Set(slot);
   MoveEntry();
   epoch_ = context_.epochs.Advance();
   scratch_ = std::make_unique<LinkScratch>();
@@ -106,7 +106,7 @@ std::vector<Consolidator::Dead> Consolidator::DrainDead(InSnapshots* in_snapshot
   // dead_, so each entry here either predates a snapshot or is correctly seen as pinned by it.
   const uint64_t oldest_snapshot = context_.oldest_snapshot();
   *in_snapshots = context_.in_snapshots();
-  if (held_.empty()) held_since_ = oldest_snapshot;
+  if (deferred_.empty()) deferred_snapshot_ = oldest_snapshot;
   return dead;
 }
 
@@ -121,9 +121,9 @@ void Consolidator::TakeDead() {
   std::vector<Dead> left;
   for (const Dead& dead : DrainDead(&in_snapshots)) {
     if (in_snapshots(dead.slot, dead.sequence)) {
-      held_.push_back(dead);
+      deferred_.push_back(dead);
     } else if (context_.graph.State(dead.slot) & Graph::kDequeued) {
-      removing_.push_back(dead.slot);
+      removing_slots_.push_back(dead.slot);
       oldest_removing_ = std::min(oldest_removing_, dead.sequence);
     } else {
       left.push_back(dead);
@@ -152,7 +152,7 @@ bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
     if ((state & Graph::kLinked) || !(state & Graph::kDequeued)) {
       left.push_back(dead);
     } else if (in_snapshots(dead.slot, dead.sequence)) {
-      held_.push_back(dead);
+      deferred_.push_back(dead);
     } else {
       context_.graph.ClearState(dead.slot);
       unlinked_.push_back(dead.slot);
@@ -165,10 +165,10 @@ bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
 
 // Other snapshots may still pin some of the slots, which is checked again later.
 void Consolidator::ReleaseHeld() {
-  if (held_.empty() || context_.oldest_snapshot() == held_since_) return;
+  if (deferred_.empty() || context_.oldest_snapshot() == deferred_snapshot_) return;
   MutexLock lock(dead_mutex_);
-  dead_.insert(dead_.end(), held_.begin(), held_.end());
-  held_.clear();
+  dead_.insert(dead_.end(), deferred_.begin(), deferred_.end());
+  deferred_.clear();
 }
 
 // Moves the entry point to the live node with the highest level, or to a deleted one if none is
@@ -202,7 +202,7 @@ void Consolidator::MoveEntry() {
 // iterates over slots.
 void Consolidator::Unmark() {
   uint64_t linked = 0;
-  for (const Slot slot : removing_) {
+  for (const Slot slot : removing_slots_) {
     linked += (context_.graph.State(slot) & Graph::kLinked) != 0;
     context_.graph.ClearState(slot);
   }
@@ -210,12 +210,12 @@ void Consolidator::Unmark() {
 }
 
 void Consolidator::Free(std::vector<Slot>* freed) {
-  for (const Slot slot : removing_) context_.removing.Clear(slot);
-  context_.dead_count.fetch_sub(removing_.size(), std::memory_order_relaxed);
+  for (const Slot slot : removing_slots_) context_.removing.Clear(slot);
+  context_.dead_count.fetch_sub(removing_slots_.size(), std::memory_order_relaxed);
   // Most were obstructed by the nodes just removed.
   context_.obstructed_count.store(0, std::memory_order_relaxed);
-  freed->insert(freed->end(), removing_.begin(), removing_.end());
-  removing_.clear();
+  freed->insert(freed->end(), removing_slots_.begin(), removing_slots_.end());
+  removing_slots_.clear();
   oldest_removing_ = kNoSnapshot;
 }
 

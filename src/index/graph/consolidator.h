@@ -81,11 +81,11 @@ class Consolidator {
   // does not consume to RestoreInput.
   std::vector<Dead> DrainDead(InSnapshots* in_snapshots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void PutBack(const std::vector<Dead>& left) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Moves the slots that can be freed from dead_ to removing_.
+  // Moves the slots that can be freed from dead_ to removing_slots_.
   void TakeDead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Frees deleted slots that were never linked. Returns true if it did any work.
   bool FreeUnlinked(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Moves the slots in held_ back to dead_ once the oldest snapshot has been released.
+  // Moves the slots in deferred_ back to dead_ once the oldest snapshot has been released.
   void ReleaseHeld() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void MoveEntry() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Unmark() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -100,13 +100,13 @@ class Consolidator {
 
   Mutex mutex_;
   Phase phase_ ABSL_GUARDED_BY(mutex_) = Phase::kIdle;
-  std::vector<Slot> removing_ ABSL_GUARDED_BY(mutex_);
-  // Lowest sequence number in removing_.
+  std::vector<Slot> removing_slots_ ABSL_GUARDED_BY(mutex_);
+  // Lowest sequence number in removing_slots_.
   uint64_t oldest_removing_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;
   bool is_expedited_ ABSL_GUARDED_BY(mutex_) = false;
-  // Slots pinned by snapshots, the oldest of which is held_since_.
-  std::vector<Dead> held_ ABSL_GUARDED_BY(mutex_);
-  uint64_t held_since_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;
+  // Slots pinned by snapshots, the oldest of which is deferred_snapshot_.
+  std::vector<Dead> deferred_ ABSL_GUARDED_BY(mutex_);
+  uint64_t deferred_snapshot_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;
   uint64_t epoch_ ABSL_GUARDED_BY(mutex_) = 0;      // The epoch being waited for.
   uint64_t next_slot_ ABSL_GUARDED_BY(mutex_) = 0;  // Position of the sweep.
   uint64_t end_slot_ ABSL_GUARDED_BY(mutex_) = 0;

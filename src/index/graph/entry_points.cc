@@ -23,12 +23,12 @@ void EntryPointSet::Offer(Candidate node) {
 
 void EntryPointSet::Remove(const SlotBitmap& removing) {
   MutexLock lock(mutex_);
-  size_t kept = 0;
+  size_t kept_count = 0;
   for (size_t rank = 0; rank < size(); ++rank) {
     const Candidate node = (*this)[rank];
-    if (!removing.Test(node.slot)) nodes_[kept++].store(node, std::memory_order_release);
+    if (!removing.Test(node.slot)) nodes_[kept_count++].store(node, std::memory_order_release);
   }
-  size_.store(kept, std::memory_order_release);
+  size_.store(kept_count, std::memory_order_release);
 }
 
 }  // namespace vectron::index

@@ -29,9 +29,9 @@ constexpr size_t kEfGrowthMax = kEfGrowth * kEfGrowth;
 // same region, and later searches would find only one of the two.
 constexpr size_t kSelectedMin = 3;
 
-// Appends the slots of `more` that are not in `list` yet.
-void AddMissing(const std::vector<Slot>& more, std::vector<Slot>* list) {
-  for (const Slot slot : more) {
+// Appends the slots of `additions` that are not in `list` yet.
+void AddMissing(const std::vector<Slot>& additions, std::vector<Slot>* list) {
+  for (const Slot slot : additions) {
     if (std::find(list->begin(), list->end(), slot) == list->end()) list->push_back(slot);
   }
 }
@@ -84,8 +84,8 @@ void GraphBuilder::RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch
   constexpr uint64_t kAhead = 8;
   const uint64_t count = slot_count_.load(std::memory_order_acquire);
   for (uint64_t i = 0; i < count; ++i) {
-    const Slot upcoming = graph_.Parent(static_cast<Slot>(std::min(i + kAhead, count - 1)));
-    if (upcoming < count) scorer.Prefetch(scorer.Row(upcoming));
+    const Slot prefetch_slot = graph_.Parent(static_cast<Slot>(std::min(i + kAhead, count - 1)));
+    if (prefetch_slot < count) scorer.Prefetch(scorer.Row(prefetch_slot));
     const auto slot = static_cast<Slot>(i);
     if (graph_.State(slot) & Graph::kLinked) OfferAsEntryPoint(scorer, slot, scratch);
   }
@@ -361,12 +361,12 @@ void GraphBuilder::PromoteDuplicate(const Scorer& scorer, Slot first, LinkScratc
   graph_.UnmarkDuplicate(promoted);
   const Slot next = NextSurvivingDuplicate(promoted);
   for (Slot duplicate = next; duplicate != kNoSlot;) {
-    const Slot following = NextSurvivingDuplicate(duplicate);
+    const Slot next_duplicate = NextSurvivingDuplicate(duplicate);
     graph_.SetParent(duplicate, promoted);
-    graph_.SetLinks(
-        duplicate, 0,
-        following != kNoSlot ? std::vector<Slot>{following, promoted} : std::vector{promoted});
-    duplicate = following;
+    graph_.SetLinks(duplicate, 0,
+                    next_duplicate != kNoSlot ? std::vector<Slot>{next_duplicate, promoted}
+                                              : std::vector{promoted});
+    duplicate = next_duplicate;
   }
   graph_.SetParent(promoted, kNoSlot);
   graph_.SetLinks(promoted, 0, next != kNoSlot ? std::vector<Slot>{next} : std::vector<Slot>{});
@@ -424,14 +424,14 @@ bool GraphBuilder::RepairLevel(const Scorer& scorer, Slot slot, int level, LinkS
     if (neighbor < slot_count) seen.Insert(neighbor);
   }
   std::vector<Slot>& neighbors = scratch->neighbors;
-  std::vector<Slot>& around = scratch->lists[0];
+  std::vector<Slot>& neighbor_links = scratch->lists[0];
   neighbors.clear();
   for (const Slot neighbor : list) {
     if (!is_being_removed(neighbor)) continue;
-    graph_.CopyLinks(neighbor, level, &around);
+    graph_.CopyLinks(neighbor, level, &neighbor_links);
     size_t candidate_count = 0;
-    for (size_t i = 0; i < around.size() && candidate_count < kRepairCandidatesMax; ++i) {
-      const Slot other = around[i % 2 == 0 ? i / 2 : around.size() - 1 - i / 2];
+    for (size_t i = 0; i < neighbor_links.size() && candidate_count < kRepairCandidatesMax; ++i) {
+      const Slot other = neighbor_links[i % 2 == 0 ? i / 2 : neighbor_links.size() - 1 - i / 2];
       if (other >= slot_count || is_being_removed(other) || graph_.IsDuplicate(other)) continue;
       ++candidate_count;
       if (seen.Insert(other)) neighbors.push_back(other);

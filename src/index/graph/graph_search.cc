@@ -37,8 +37,8 @@ void GraphSearcher::VisitEntryPoints(const Prepared& query, Candidate nearest, s
   if (scorer_.Gap(query, nearest.slot, nearest.distance) <= entry_points[count - 1].distance)
     return;
   for (size_t rank = 0; rank < count; ++rank) {
-    const Slot upcoming = entry_points[std::min(rank + kAhead, count - 1)].slot;
-    if (upcoming < slot_limit_) scorer_.Prefetch(scorer_.Row(upcoming));
+    const Slot prefetch_slot = entry_points[std::min(rank + kAhead, count - 1)].slot;
+    if (prefetch_slot < slot_limit_) scorer_.Prefetch(scorer_.Row(prefetch_slot));
     const Slot slot = entry_points[rank].slot;
     if (slot < slot_limit_) visit(Candidate{scorer_.Distance(query, slot), slot});
   }
@@ -148,7 +148,7 @@ bool GraphSearcher::Run(const Prepared& query, int level, const Beam& beam, cons
     if (visited->Insert(start.slot)) pool.Insert(start.distance, start.slot);
   }
 
-  uint64_t compared = 0;
+  uint64_t compared_count = 0;
   bool entry_points_pending = kBase;
   for (uint32_t expanded = 1;; ++expanded) {
     const float bound = beam.Prune(&pool);
@@ -164,7 +164,7 @@ bool GraphSearcher::Run(const Prepared& query, int level, const Beam& beam, cons
     if (expanded % kNodesPerCharge == 0 && !ChargeWork(kNodesPerCharge * work::kRecord))
       return false;
     const size_t count = Gather(node, kBase ? 0 : level, rows, visited, scratch);
-    compared += count;
+    compared_count += count;
     if (rows_ahead) PrefetchNextRows(pool, rows);
     scorer_.Distances(query, scratch->rows.data(), count, scratch->distances.data());
     scorer_.AdjustForNorms(query, scratch->slots.data(), count, scratch->distances.data());
@@ -172,14 +172,14 @@ bool GraphSearcher::Run(const Prepared& query, int level, const Beam& beam, cons
       const Candidate candidate{scratch->distances[i], scratch->slots[i]};
       if (candidate.distance >= bound) continue;
       // VisitedFilter is lossy, so the node may already be in the pool.
-      const bool enters = kIsLarge ? pool.InsertUnique(candidate.distance, candidate.slot)
-                                   : pool.Insert(candidate.distance, candidate.slot);
+      const bool inserted = kIsLarge ? pool.InsertUnique(candidate.distance, candidate.slot)
+                                     : pool.Insert(candidate.distance, candidate.slot);
       // The node may be expanded next, and loading its list is the slowest step here.
-      if (kBase && enters) PrefetchLinks(graph_, candidate.slot);
+      if (kBase && inserted) PrefetchLinks(graph_, candidate.slot);
     }
   }
   pool.Shrink(beam.width);
-  SearchTrace::AddCompared(compared);
+  SearchTrace::AddCompared(compared_count);
   return true;
 }
 

@@ -32,11 +32,11 @@ TEST(Graph, NeighborListsDoNotOverlap) {
   ASSERT_TRUE(graph.Reserve(kSlots));
   const auto links = AllLinks(graph, kSlots);
   int highest = 0;
-  std::set<std::atomic<Slot>*> taken;
+  std::set<std::atomic<Slot>*> allocated;
   for (const auto& [place, first] : links) {
     highest = std::max(highest, place.second);
     for (uint32_t i = 0; i < graph.degree_max(place.second); ++i) {
-      EXPECT_TRUE(taken.insert(first + i).second) << place.first << " on " << place.second;
+      EXPECT_TRUE(allocated.insert(first + i).second) << place.first << " on " << place.second;
     }
   }
   EXPECT_GE(highest, 8);

@@ -36,11 +36,11 @@ namespace {
 
 // Returns whether `text` names `isa`, ignoring case and dashes (for example, AVX512-VNNI).
 bool IsNameOf(Isa isa, std::string_view text) {
-  std::string plain;
+  std::string normalized;
   for (const char c : text) {
-    if (c != '-' && c != '_') plain += absl::ascii_tolower(static_cast<unsigned char>(c));
+    if (c != '-' && c != '_') normalized += absl::ascii_tolower(static_cast<unsigned char>(c));
   }
-  return plain == IsaName(isa);
+  return normalized == IsaName(isa);
 }
 
 }  // namespace
@@ -131,11 +131,11 @@ const Kernels& BestKernels() {
   static const Kernels& best = []() -> const Kernels& {
     const char* requested = std::getenv("VECTRON_ISA");
     const char* warning = nullptr;
-    const Kernels& chosen = ChooseKernels(requested, &warning);
+    const Kernels& selected = ChooseKernels(requested, &warning);
     if (warning != nullptr) {
-      VECTRON_LOG_WARN("VECTRON_ISA: '{}' {}; using {}", requested, warning, chosen.name);
+      VECTRON_LOG_WARN("VECTRON_ISA: '{}' {}; using {}", requested, warning, selected.name);
     }
-    return chosen;
+    return selected;
   }();
   return best;
 }

@@ -131,10 +131,10 @@ void ForEachPattern(size_t dimension, int limit,
 // value.
 std::vector<Values<int16_t>> WeightsOf(size_t dimension, size_t sum_max, int weight_max) {
   Random random(dimension);
-  const int most =
+  const int max_value =
       static_cast<int>(std::clamp<size_t>(sum_max / dimension, 1, static_cast<size_t>(weight_max)));
-  return {Values<int16_t>(dimension, [&] { return Between(random, 1, most); }),
-          Values<int16_t>(dimension, [&] { return most; })};
+  return {Values<int16_t>(dimension, [&] { return Between(random, 1, max_value); }),
+          Values<int16_t>(dimension, [&] { return max_value; })};
 }
 
 int64_t Square(int64_t x) { return x * x; }
@@ -248,7 +248,7 @@ using Term = double (*)(double x, double q);
 // Compares a kernel with the double-precision sums of term(x, query). Also checks that overflow
 // gives a non-finite result, and that a row's result does not depend on its position in the batch.
 void ExpectFloatSums(FloatKernel kernel, Term term, const FloatRows& floats, size_t dimension) {
-  std::vector<float> alone(kCountMax);
+  std::vector<float> single_results(kCountMax);
   for (size_t i = 0; i < kCountMax; ++i) {
     double sum = 0;
     double magnitude = 0;
@@ -257,19 +257,19 @@ void ExpectFloatSums(FloatKernel kernel, Term term, const FloatRows& floats, siz
       sum += x;
       magnitude += std::abs(x);
     }
-    kernel(floats.query(), &floats.rows[i], 1, dimension, &alone[i]);
+    kernel(floats.query(), &floats.rows[i], 1, dimension, &single_results[i]);
     if (magnitude < FLT_MAX) {
       const double error = 1e-6 * (1 + std::sqrt(static_cast<double>(dimension)));
-      EXPECT_NEAR(alone[i], sum, error * magnitude + 1e-37) << dimension << ", row " << i;
+      EXPECT_NEAR(single_results[i], sum, error * magnitude + 1e-37) << dimension << ", row " << i;
     } else if (std::abs(sum) > FLT_MAX) {
-      EXPECT_FALSE(std::isfinite(alone[i])) << dimension << ", row " << i;
+      EXPECT_FALSE(std::isfinite(single_results[i])) << dimension << ", row " << i;
     }
   }
   for (size_t count = 0; count <= kCountMax; ++count) {
     std::vector<float> out(kCountMax, kUntouched);
     kernel(floats.query(), floats.rows.data(), count, dimension, out.data());
     for (size_t i = 0; i < kCountMax; ++i) {
-      const float expected = i < count ? alone[i] : kUntouched;
+      const float expected = i < count ? single_results[i] : kUntouched;
       EXPECT_TRUE(out[i] == expected || (std::isnan(out[i]) && std::isnan(expected)))
           << dimension << " dimensions, row " << i << " of " << count;
     }
@@ -431,9 +431,9 @@ TEST(Kernels, BestKernelsAreSupported) {
 TEST(ChooseKernels, SelectsRequestedIsa) {
   const char* warning = "";
   for (const Isa isa : kIsas) {
-    const Kernels& chosen = ChooseKernels(IsaName(isa), &warning);
+    const Kernels& selected = ChooseKernels(IsaName(isa), &warning);
     if (IsaSupported(isa)) {
-      EXPECT_EQ(&chosen, &KernelsFor(isa));
+      EXPECT_EQ(&selected, &KernelsFor(isa));
       EXPECT_EQ(warning, nullptr);
     } else {
       EXPECT_STREQ(warning, "is not supported by this processor") << IsaName(isa);

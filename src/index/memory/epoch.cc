@@ -61,8 +61,8 @@ bool EpochManager::Passed(uint64_t epoch) const {
   Fence();
   for (const Block* block = &first_; block != nullptr; block = block->next.load()) {
     for (const Entry& entry : block->entries) {
-      const uint64_t held = entry.epoch.load();
-      if (held != 0 && held < epoch) return false;
+      const uint64_t reader_epoch = entry.epoch.load();
+      if (reader_epoch != 0 && reader_epoch < epoch) return false;
     }
   }
   return true;

@@ -29,9 +29,9 @@ int OpenUnnamed(const std::string& dir) {
   if (file >= 0 || (errno != EOPNOTSUPP && errno != EISDIR)) return file;
   // Some file systems do not support O_TMPFILE. Create a uniquely named file and unlink it instead.
   std::string path = dir + "/.vectors-XXXXXX";
-  const int named = mkostemp(path.data(), O_CLOEXEC);
-  if (named >= 0) unlink(path.c_str());
-  return named;
+  const int named_fd = mkostemp(path.data(), O_CLOEXEC);
+  if (named_fd >= 0) unlink(path.c_str());
+  return named_fd;
 }
 
 bool CanFillHoles() {

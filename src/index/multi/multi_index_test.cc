@@ -71,9 +71,9 @@ TEST(MultiIndexTest, CheckpointMatchesSnapshotAndDetectsCorruption) {
   MultiIndex index(Options(Metric::kDot));
   const std::vector<float> first = {1, 2, 3, 4};
   const std::vector<float> second = {5, 6};
-  const Slot gone = *index.Put(second, 1);
+  const Slot removed_slot = *index.Put(second, 1);
   ASSERT_TRUE(index.Put(first, 2).ok());
-  index.Delete(gone);
+  index.Delete(removed_slot);
   const auto snapshot = index.TakeSnapshot();
   ASSERT_TRUE(index.Put(second, 3).ok());
   ASSERT_TRUE(index.WriteCheckpoint(*snapshot, path, 0).ok());
@@ -85,7 +85,7 @@ TEST(MultiIndexTest, CheckpointMatchesSnapshotAndDetectsCorruption) {
     EXPECT_EQ(*(*loaded)->GetVectors(slot), first);
   });
   EXPECT_EQ(labels, std::set<uint64_t>{2});
-  EXPECT_EQ(*(*loaded)->Put(second, 4), gone);
+  EXPECT_EQ(*(*loaded)->Put(second, 4), removed_slot);
 
   const auto size = std::filesystem::file_size(path);
   for (uintmax_t at = 0; at < size; ++at) {

@@ -116,20 +116,20 @@ class ExampleSearch {
 
  private:
   // Scores up to `count_max` vectors that pass the filter and appends them to scored_.
-  Status Score(SearchOptions passing, uint32_t count_max) {
-    passing.exact = true;
-    passing.k = count_max;
-    passing.after.reset();
-    passing.label_less = nullptr;
+  Status Score(SearchOptions filtered_options, uint32_t count_max) {
+    filtered_options.exact = true;
+    filtered_options.k = count_max;
+    filtered_options.after.reset();
+    filtered_options.label_less = nullptr;
     const size_t width = query_.vectors().size();
     absl::flat_hash_map<Slot, size_t> places;
     std::vector<Scored> found;
-    std::vector<float> distances;  // `width` distances per candidate.
-    std::vector<size_t> known;     // Number of distances computed per candidate.
+    std::vector<float> distances;         // `width` distances per candidate.
+    std::vector<size_t> distance_counts;  // Number of distances computed per candidate.
     MemoryCharge memory;
     for (size_t i = 0; i < width; ++i) {
       VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits,
-                               index_.Search(query_.vectors()[i], passing));
+                               index_.Search(query_.vectors()[i], filtered_options));
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
       if (i == 0) {
         VECTRON_RETURN_IF_ERROR(
@@ -140,18 +140,18 @@ class ExampleSearch {
         if (i == 0) {
           places.emplace(hit.slot, found.size());
           found.push_back({hit.slot, hit.label});
-          known.push_back(0);
+          distance_counts.push_back(0);
         }
         const auto place = places.find(hit.slot);
         // Skip vectors that were added or replaced since the first search.
         if (place == places.end() || found[place->second].label != hit.label) continue;
         distances[place->second * width + i] = hit.distance;
-        ++known[place->second];
+        ++distance_counts[place->second];
       }
     }
     const Metric metric = index_.options().metric;
     for (size_t i = 0; i < found.size(); ++i) {
-      if (known[i] != width) continue;
+      if (distance_counts[i] != width) continue;
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(width * work::kStep));
       found[i].score = query_.Score(metric, std::span(distances).subspan(i * width, width));
       scored_.push_back(found[i]);
@@ -162,12 +162,12 @@ class ExampleSearch {
   // Adds the unseen neighbors of `vector` to `candidates`. Returns the distance of the last hit, or
   // infinity if there were fewer than `count`.
   StatusOr<float> SearchNear(std::span<const float> vector, uint32_t count, Roaring* candidates) {
-    SearchOptions nearby = options_;
-    nearby.k = count;
-    nearby.ef = std::max(options_.ef, nearby.k);
-    nearby.after.reset();
-    nearby.label_less = nullptr;
-    VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits, index_.Search(vector, nearby));
+    SearchOptions nearby_options = options_;
+    nearby_options.k = count;
+    nearby_options.ef = std::max(options_.ef, nearby_options.k);
+    nearby_options.after.reset();
+    nearby_options.label_less = nullptr;
+    VECTRON_ASSIGN_OR_RETURN(const std::vector<Hit> hits, index_.Search(vector, nearby_options));
     for (const Hit& hit : hits) {
       if (seen_.insert(hit.slot).second) candidates->add(hit.slot);
     }
@@ -179,11 +179,11 @@ class ExampleSearch {
   Status ScoreCandidates(const Roaring& candidates) {
     if (candidates.isEmpty()) return OkStatus();
     VECTRON_RETURN_IF_ERROR(memory_.Add(candidates.cardinality() * 2 * sizeof(Scored)));
-    SearchOptions passing = options_;
-    passing.filter = nullptr;
-    passing.filter_slots = &candidates.roaring;
-    passing.filter_count = candidates.cardinality();
-    return Score(std::move(passing), static_cast<uint32_t>(candidates.cardinality()));
+    SearchOptions filtered_options = options_;
+    filtered_options.filter = nullptr;
+    filtered_options.filter_slots = &candidates.roaring;
+    filtered_options.filter_count = candidates.cardinality();
+    return Score(std::move(filtered_options), static_cast<uint32_t>(candidates.cardinality()));
   }
 
   Status SearchNearExamples(uint64_t slot_count) {
@@ -212,9 +212,9 @@ class ExampleSearch {
       VECTRON_ASSIGN_OR_RETURN(const float farthest,
                                SearchNear(query_.vectors()[0], depth, &candidates));
       VECTRON_RETURN_IF_ERROR(ScoreCandidates(candidates));
-      const float best_there = query_.ScoreUpperBound(metric, farthest);
+      const float score_bound = query_.ScoreUpperBound(metric, farthest);
       const auto count = std::count_if(scored_.begin(), scored_.end(), [&](const Scored& hit) {
-        return order_.IsAfterCursor(hit) && hit.score >= best_there;
+        return order_.IsAfterCursor(hit) && hit.score >= score_bound;
       });
       if (static_cast<uint64_t>(count) >= options_.k) break;
     }

@@ -29,9 +29,9 @@ auto SearchAfterFirstPage(const FirstPage& page, const SearchOptions& options, F
   if (hits.size() < page.k) return hits;  // There are no more hits.
   adjusted.k = options.k + page.k;        // Allow for hits that are skipped below.
   adjusted.ef = options.ef;
-  VECTRON_ASSIGN_OR_RETURN(auto more, find(adjusted));
+  VECTRON_ASSIGN_OR_RETURN(auto next_hits, find(adjusted));
   const auto last = hits.back();
-  for (auto& hit : more) {
+  for (auto& hit : next_hits) {
     if (hits.size() >= options.k) break;
     if (comes_before(last, hit)) hits.push_back(std::move(hit));
   }

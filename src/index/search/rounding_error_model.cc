@@ -54,8 +54,9 @@ double RoundingErrorModel::DeviationsBeyond(double distance, double code_distanc
     const double square = is_half_square ? 2 * distance : distance * distance;
     code_distance = is_half_square ? 2 * code_distance : code_distance * code_distance;
     mean = square + square_sum_ / 6;
-    const double along = differences_ > 0 ? weighted_differences_ / differences_ : widest_square_;
-    variance = 4 * square * along / 6 + fourth_power_sum_ / 4;
+    const double weighted_square =
+        differences_ > 0 ? weighted_differences_ / differences_ : widest_square_;
+    variance = 4 * square * weighted_square / 6 + fourth_power_sum_ / 4;
   }
   return (code_distance - mean) / std::max(std::sqrt(variance), DBL_MIN);
 }

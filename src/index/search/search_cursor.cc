@@ -11,14 +11,14 @@ constexpr size_t kCountMax = size_t{1} << 31;
 }  // namespace
 
 StatusOr<std::vector<Hit>> SearchCursor::Next(size_t count) {
-  while (found_.size() - next_ < count && !exhausted_) {
-    const size_t all = returned_.size() + std::min(count, size_t{kCountMax});
+  while (pending_hits_.size() - next_ < count && !exhausted_) {
+    const size_t all = returned_labels_.size() + std::min(count, size_t{kCountMax});
     VECTRON_RETURN_IF_ERROR(Deepen(std::max({all, 2 * depth_, kDepthMin})));
   }
   std::vector<Hit> hits;
-  for (; hits.size() < count && next_ < found_.size(); ++next_) {
-    hits.push_back(found_[next_]);
-    returned_.insert(found_[next_].label);
+  for (; hits.size() < count && next_ < pending_hits_.size(); ++next_) {
+    hits.push_back(pending_hits_[next_]);
+    returned_labels_.insert(pending_hits_[next_].label);
   }
   return hits;
 }
@@ -31,9 +31,9 @@ Status SearchCursor::Deepen(size_t k) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, index_.Search(query_, options));
   depth_ = k;
   exhausted_ = hits.size() < options.k;
-  absl::flat_hash_set<uint64_t> seen = returned_;
+  absl::flat_hash_set<uint64_t> seen = returned_labels_;
   std::erase_if(hits, [&](const Hit& hit) { return !seen.insert(hit.label).second; });
-  found_ = std::move(hits);
+  pending_hits_ = std::move(hits);
   next_ = 0;
   return OkStatus();
 }

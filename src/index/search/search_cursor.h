@@ -35,11 +35,11 @@ class SearchCursor {
   const VectorIndex& index_;
   const std::vector<float> query_;
   SearchOptions options_;
-  std::vector<Hit> found_;                  // New hits from the last search.
-  size_t next_ = 0;                         // Index of the next hit in found_.
-  size_t depth_ = 0;                        // The k of the last search.
-  bool exhausted_ = false;                  // Whether the last search found everything.
-  absl::flat_hash_set<uint64_t> returned_;  // Labels returned so far.
+  std::vector<Hit> pending_hits_;                  // New hits from the last search.
+  size_t next_ = 0;                                // Index of the next hit in pending_hits_.
+  size_t depth_ = 0;                               // The k of the last search.
+  bool exhausted_ = false;                         // Whether the last search found everything.
+  absl::flat_hash_set<uint64_t> returned_labels_;  // Labels returned so far.
 };
 
 }  // namespace vectron::index

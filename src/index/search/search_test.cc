@@ -115,7 +115,7 @@ TEST(Pages, OffsetPagesDoNotRepeatFirstPage) {
     const std::vector<Hit> wide = *find({.k = 2 * kPage, .ef = 256});
     for (size_t i = kPage; i < wide.size(); ++i)
       repeated_without += std::count(first.begin(), first.end(), wide[i]);
-    std::set<Slot> shown;
+    std::set<Slot> returned;
     for (uint32_t page = 0; page < kPages; ++page) {
       SearchOptions options{.k = kPage * (page + 1), .ef = 256};
       const auto hits =
@@ -123,11 +123,11 @@ TEST(Pages, OffsetPagesDoNotRepeatFirstPage) {
       ASSERT_EQ(hits.size(), options.k);
       EXPECT_TRUE(std::is_sorted(hits.begin(), hits.end(), comes_before));
       for (size_t i = kPage * page; i < hits.size(); ++i) {
-        EXPECT_TRUE(shown.insert(hits[i].slot).second) << page;
+        EXPECT_TRUE(returned.insert(hits[i].slot).second) << page;
       }
     }
     for (const Hit& hit : SearchOrDie(*index, query, {.k = kPage * kPages, .exact = true})) {
-      found += shown.count(hit.slot);
+      found += returned.count(hit.slot);
     }
   }
   EXPECT_GT(repeated_without, 0u);
@@ -154,16 +154,16 @@ TEST(Pages, CursorPagesReturnEveryHitOnceInOrder) {
   for (const uint32_t limit : {700u, 4096u}) {
     options.k = limit;
     options.after.reset();
-    std::vector<Hit> shown;
+    std::vector<Hit> returned;
     for (;;) {
       const auto page = SearchOrDie(*index, query, options);
-      shown.insert(shown.end(), page.begin(), page.end());
+      returned.insert(returned.end(), page.begin(), page.end());
       if (page.size() < limit) break;
       const uint64_t last = page.back().label;
       options.after = {.score = ScoreOf(Metric::kDot, page.back().distance),
                        .is_before = [last](uint64_t label) { return last < label; }};
     }
-    EXPECT_EQ(shown, expected) << limit;
+    EXPECT_EQ(returned, expected) << limit;
   }
 }
 
@@ -182,11 +182,11 @@ TEST(Pages, CursorPagesReturnAllIdenticalVectors) {
   LinkAll(*index);
   SearchOptions options{.k = kPage};
   options.label_less = std::less<>();
-  for (uint32_t shown = 0; shown < kCount / 3; shown += kPage) {
+  for (uint32_t returned = 0; returned < kCount / 3; returned += kPage) {
     const auto page = SearchOrDie(*index, one, options);
     ASSERT_EQ(page.size(), kPage);
     for (uint32_t i = 0; i < kPage; ++i) {
-      ASSERT_EQ(page[i].label, testing::LabelOf(3 * (shown + i)));
+      ASSERT_EQ(page[i].label, testing::LabelOf(3 * (returned + i)));
     }
     const uint64_t last = page.back().label;
     options.after = {.score = ScoreOf(Metric::kL2, page.back().distance),
@@ -293,12 +293,12 @@ TEST(SearchLimits, EveryTraversalChargesItsNodesAndStopsWithItsBudget) {
   };
   // kAuto runs without a filter.
   for (const auto plan : {FilterPlan::kAuto, FilterPlan::kTwoHop, FilterPlan::kInline}) {
-    Budget ample({.work_max = UINT64_MAX});
-    EXPECT_TRUE(search_with(&ample, plan).ok());
-    EXPECT_GE(ample.work_used(), 1000 * work::kRecord);
+    Budget unlimited({.work_max = UINT64_MAX});
+    EXPECT_TRUE(search_with(&unlimited, plan).ok());
+    EXPECT_GE(unlimited.work_used(), 1000 * work::kRecord);
     Budget small({.work_max = 1});
     EXPECT_EQ(ReasonOf(search_with(&small, plan)), Reason::kLimitExceeded);
-    EXPECT_LT(small.work_used(), ample.work_used() / 2);
+    EXPECT_LT(small.work_used(), unlimited.work_used() / 2);
   }
 }
 
@@ -366,19 +366,19 @@ TEST_F(Search, BatchErrorNamesInvalidQuery) {
 TEST_F(Search, CursorReturnsEveryVectorOnce) {
   SearchCursor cursor(*index_, queries_[0], {});
   const auto truth = AllExactly(queries_[0]);
-  std::set<Slot> given;
+  std::set<Slot> returned;
   size_t in_first_100 = 0;
   for (size_t count = 1;; count = count * 2 % 97 + 1) {
     const auto hits = cursor.Next(count);
     ASSERT_TRUE(hits.ok());
     for (const Hit& hit : *hits) {
-      EXPECT_TRUE(given.insert(hit.slot).second);
-      if (given.size() > 100) continue;
+      EXPECT_TRUE(returned.insert(hit.slot).second);
+      if (returned.size() > 100) continue;
       in_first_100 += std::find(truth.begin(), truth.begin() + 100, hit) != truth.begin() + 100;
     }
     if (hits->size() < count) break;
   }
-  EXPECT_EQ(given.size(), kCount);
+  EXPECT_EQ(returned.size(), kCount);
   EXPECT_GE(in_first_100, 97u);
   EXPECT_TRUE(cursor.Next(10)->empty());
 }
@@ -387,12 +387,12 @@ TEST_F(Search, CursorSeesDeletionsAndPinsNothing) {
   SearchOptions options;
   options.filter = [](Slot slot) { return slot % 2 == 0; };
   SearchCursor cursor(*index_, queries_[0], options);
-  std::set<Slot> given;
+  std::set<Slot> returned;
   const auto first = cursor.Next(50);
-  for (const Hit& hit : *first) given.insert(hit.slot);
-  EXPECT_EQ(given.size(), 50u);
+  for (const Hit& hit : *first) returned.insert(hit.slot);
+  EXPECT_EQ(returned.size(), 50u);
   for (Slot slot = 0; slot < kCount; ++slot) {
-    if (!given.contains(slot)) index_->Delete(slot);
+    if (!returned.contains(slot)) index_->Delete(slot);
   }
   // Only hits buffered by the last search remain.
   EXPECT_LE(cursor.Next(kCount)->size(), 64u);
@@ -403,12 +403,12 @@ TEST_F(Search, CursorSeesDeletionsAndPinsNothing) {
 
 TEST_F(Search, CursorDoesNotRepeatReplacedVectors) {
   SearchCursor cursor(*index_, queries_[0], {});
-  std::set<uint64_t> given;
+  std::set<uint64_t> returned;
   for (int page = 0; page < 4; ++page) {
     const auto hits = cursor.Next(20);
     ASSERT_EQ(hits->size(), 20u);
     for (const Hit& hit : *hits) {
-      EXPECT_TRUE(given.insert(hit.label).second) << page;
+      EXPECT_TRUE(returned.insert(hit.label).second) << page;
       ASSERT_TRUE(index_->Put(*index_->GetVector(hit.slot), hit.label).ok());
       index_->Delete(hit.slot);
     }

@@ -15,14 +15,14 @@ constexpr uint32_t kDepthMax = uint32_t{1} << 31;  // Exceeds the maximum number
 StatusOr<std::vector<Hit>> VectorIndex::SearchWithin(std::span<const float> query, float radius,
                                                      const SearchOptions& options) const {
   if (std::isnan(radius)) return InvalidArgument("the radius is not a number");
-  SearchOptions deeper = options;
+  SearchOptions wider_options = options;
   for (uint64_t depth = kFirstDepth;; depth *= kSubsetDepthFactor) {
-    deeper.k = static_cast<uint32_t>(std::min<uint64_t>({options.k, depth, kDepthMax}));
+    wider_options.k = static_cast<uint32_t>(std::min<uint64_t>({options.k, depth, kDepthMax}));
     // Keep ef well above k, so that recall is as good near the radius as near the query.
-    deeper.ef = std::max(options.ef, deeper.k / 2 * 3);
-    VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, Search(query, deeper));
-    const bool all = hits.size() < deeper.k || hits.back().distance > radius;
-    if (!all && deeper.k < std::min(options.k, kDepthMax)) continue;
+    wider_options.ef = std::max(options.ef, wider_options.k / 2 * 3);
+    VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, Search(query, wider_options));
+    const bool all = hits.size() < wider_options.k || hits.back().distance > radius;
+    if (!all && wider_options.k < std::min(options.k, kDepthMax)) continue;
     std::erase_if(hits, [&](const Hit& hit) { return hit.distance > radius; });
     return hits;
   }

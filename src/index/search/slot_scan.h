@@ -33,7 +33,7 @@ bool ScanSlots(const Scorer& scorer, const Prepared& query, Next&& next, Take&& 
   std::array<Batch, 2> batches;
   Batch* prefetched = &batches[0];
   Batch* current = &batches[1];
-  uint64_t compared = 0;
+  uint64_t compared_count = 0;
   for (size_t until_check = batches_per_check;; --until_check) {
     if (until_check == 0) {
       if (!ChargeWork(batches_per_check * kBatch * scorer.row_bytes() / kBytesPerWorkUnit))
@@ -50,9 +50,9 @@ bool ScanSlots(const Scorer& scorer, const Prepared& query, Next&& next, Take&& 
     });
     scorer.Distances(query, current->rows.data(), current->count, current->distances.data());
     for (size_t i = 0; i < current->count; ++i) take(current->distances[i], current->slots[i]);
-    compared += current->count;
+    compared_count += current->count;
     if (prefetched->count == 0) {
-      SearchTrace::AddCompared(compared);
+      SearchTrace::AddCompared(compared_count);
       return true;
     }
     std::swap(prefetched, current);

@@ -44,10 +44,10 @@ class PostingCursor {
         bounds.until = place.first;
         break;
       }
-      const float least = place.weight_min.load(std::memory_order_relaxed);
-      const float greatest = place.weight_max.load(std::memory_order_relaxed);
-      bounds.weight_min = i == number_ ? least : std::min(bounds.weight_min, least);
-      bounds.weight_max = i == number_ ? greatest : std::max(bounds.weight_max, greatest);
+      const float block_min = place.weight_min.load(std::memory_order_relaxed);
+      const float block_max = place.weight_max.load(std::memory_order_relaxed);
+      bounds.weight_min = i == number_ ? block_min : std::min(bounds.weight_min, block_min);
+      bounds.weight_max = i == number_ ? block_max : std::max(bounds.weight_max, block_max);
       ++bounds.block_count;
     }
     return bounds;

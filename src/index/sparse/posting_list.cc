@@ -41,18 +41,18 @@ bool PostingBlock::Append(const Posting& posting) {
   return true;
 }
 
-void BlockInfo::Hold(PostingBlock* with) {
-  float least = 0;
-  float greatest = 0;
-  const std::span<const Posting> postings = with->postings();
-  if (!postings.empty()) least = greatest = postings.front().weight;
+void BlockInfo::Hold(PostingBlock* new_block) {
+  float min_weight = 0;
+  float max_weight = 0;
+  const std::span<const Posting> postings = new_block->postings();
+  if (!postings.empty()) min_weight = max_weight = postings.front().weight;
   for (const Posting& posting : postings) {
-    least = std::min(least, posting.weight);
-    greatest = std::max(greatest, posting.weight);
+    min_weight = std::min(min_weight, posting.weight);
+    max_weight = std::max(max_weight, posting.weight);
   }
-  weight_min.store(least, std::memory_order_relaxed);
-  weight_max.store(greatest, std::memory_order_relaxed);
-  block.store(with, std::memory_order_release);
+  weight_min.store(min_weight, std::memory_order_relaxed);
+  weight_max.store(max_weight, std::memory_order_relaxed);
+  block.store(new_block, std::memory_order_release);
 }
 
 void BlockInfo::Widen(float weight) {
@@ -203,22 +203,22 @@ void PostingWriter::Remove(Place* place, std::span<const Slot> slots) {
   VECTRON_CHECK(slots.size() <= list->posting_count_);
   if (slots.size() == list->posting_count_) return RemoveAll(place);
   list->posting_count_ -= slots.size();
-  std::vector<Posting> kept;
+  std::vector<Posting> remaining;
   for (uint32_t number = 0; !slots.empty();) {
     number = list->Find(slots.front(), number, block_count);
     BlockInfo& info = list->start()[number];
     PostingBlock* const block = info.block.load(std::memory_order_relaxed);
-    kept.clear();
+    remaining.clear();
     const size_t left = slots.size();
     for (const Posting& posting : block->postings()) {
       if (!slots.empty() && posting.slot == slots.front()) {
         slots = slots.subspan(1);
       } else {
-        kept.push_back(posting);
+        remaining.push_back(posting);
       }
     }
     VECTRON_CHECK(slots.size() < left);
-    info.Hold(PostingBlock::Create(kept, kept.size(), memory_));
+    info.Hold(PostingBlock::Create(remaining, remaining.size(), memory_));
     PostingBlock::Retire(block, memory_);
   }
   if (block_count > 1 && list->posting_count_ < block_count * kPostingsMeanMin) Compact(place);
@@ -237,25 +237,26 @@ void PostingWriter::RemoveAll(Place* place) {
 void PostingWriter::Compact(Place* place) {
   constexpr size_t kFull = PostingBlock::kPostingsMax;
   PostingList* const list = place->load(std::memory_order_relaxed);
-  PostingList* const fewer =
+  PostingList* const compacted =
       PostingList::Create((list->posting_count_ + kFull - 1) / kFull, memory_);
-  fewer->posting_count_ = list->posting_count_;
-  std::vector<Posting> gathered;
+  compacted->posting_count_ = list->posting_count_;
+  std::vector<Posting> pending_postings;
   const auto flush_block = [&](size_t count) {
-    const std::span<const Posting> block_postings(gathered.data(), count);
-    fewer->Append(block_postings.front().slot,
-                  PostingBlock::Create(block_postings, count, memory_));
-    gathered.erase(gathered.begin(), gathered.begin() + static_cast<ptrdiff_t>(count));
+    const std::span<const Posting> block_postings(pending_postings.data(), count);
+    compacted->Append(block_postings.front().slot,
+                      PostingBlock::Create(block_postings, count, memory_));
+    pending_postings.erase(pending_postings.begin(),
+                           pending_postings.begin() + static_cast<ptrdiff_t>(count));
   };
   for (uint32_t i = 0; i < list->block_count(); ++i) {
     PostingBlock* const block = list->place(i).block.load(std::memory_order_relaxed);
     const std::span<const Posting> postings = block->postings();
-    gathered.insert(gathered.end(), postings.begin(), postings.end());
-    if (gathered.size() >= kFull) flush_block(kFull);
+    pending_postings.insert(pending_postings.end(), postings.begin(), postings.end());
+    if (pending_postings.size() >= kFull) flush_block(kFull);
     PostingBlock::Retire(block, memory_);
   }
-  if (!gathered.empty()) flush_block(gathered.size());
-  place->store(fewer, std::memory_order_release);
+  if (!pending_postings.empty()) flush_block(pending_postings.size());
+  place->store(compacted, std::memory_order_release);
   PostingList::Retire(list, memory_);
 }
 

@@ -58,7 +58,7 @@ struct BlockInfo {
   explicit BlockInfo(Slot first_slot) : first(first_slot) {}
 
   // Writer only.
-  void Hold(PostingBlock* with);
+  void Hold(PostingBlock* new_block);
   void Widen(float weight);
 
   std::atomic<PostingBlock*> block{nullptr};

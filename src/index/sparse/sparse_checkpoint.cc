@@ -285,8 +285,8 @@ class Restorer {
     for (size_t at = 0; at < payload.size(); at += sizeof(VectorEntry)) {
       VectorEntry entry{};
       std::memcpy(&entry, payload.data() + at, sizeof(entry));
-      const bool ascends = vectors_.empty() || vectors_.back().entry.slot < entry.slot;
-      if (!ascends || entry.slot >= core_.slot_count.load(std::memory_order_relaxed)) {
+      const bool is_ascending = vectors_.empty() || vectors_.back().entry.slot < entry.slot;
+      if (!is_ascending || entry.slot >= core_.slot_count.load(std::memory_order_relaxed)) {
         return file_.CorruptionError("vector slot is out of order or out of range");
       }
       vectors_.push_back({entry, 0, term_count_});

@@ -128,9 +128,9 @@ void SparseIndex::Delete(Slot slot) {
 
 bool SparseIndex::Consolidate() {
   MutexLock lock(mutex_);
-  const bool worked = RemoveDead();
+  const bool made_progress = RemoveDead();
   core_.memory.Collect();
-  return worked;
+  return made_progress;
 }
 
 bool SparseIndex::RemoveDead() {

@@ -186,10 +186,10 @@ TEST(SparseIndexTest, CountTermsRespectsFilter) {
         if (found != terms.end()) ++expected.counts[found - terms.begin()];
       }
     }
-    const auto counted = pair.index.CountTerms(terms, options);
-    ASSERT_TRUE(counted.ok()) << counted.status();
-    EXPECT_EQ(counted->counts, expected.counts);
-    EXPECT_EQ(counted->live_count, expected.live_count);
+    const auto term_counts = pair.index.CountTerms(terms, options);
+    ASSERT_TRUE(term_counts.ok()) << term_counts.status();
+    EXPECT_EQ(term_counts->counts, expected.counts);
+    EXPECT_EQ(term_counts->live_count, expected.live_count);
   }
   roaring_bitmap_free(slots);
 }
@@ -222,9 +222,9 @@ TEST(SparseIndexTest, ClampsOverflowingScores) {
 
 TEST(SparseIndexTest, RejectsInvalidInputAndPutWhenFull) {
   SparseIndex index({.slots_max = 1});
-  const SparseVector wrong[] = {
+  const SparseVector invalid_vectors[] = {
       {{2, 1}, {1, 1}}, {{1, 1}, {1, 2}}, {{1, std::numeric_limits<float>::quiet_NaN()}}};
-  for (const SparseVector& vector : wrong) {
+  for (const SparseVector& vector : invalid_vectors) {
     EXPECT_EQ(ReasonOf(index.Put(vector, 1).status()), Reason::kInvalidArgument);
     EXPECT_EQ(ReasonOf(index.Search(vector, SearchOptions{}).status()), Reason::kInvalidArgument);
   }

@@ -172,16 +172,16 @@ void SparseSearcher::Complete(size_t count) {
     if (!ChargeWork(candidates_.size() * work::kStep)) return candidates_.clear();
     Term& term = terms_[i];
     rest -= term.max_score;
-    size_t kept = 0;
+    size_t kept_count = 0;
     for (Candidate& candidate : candidates_) {
       const Posting* const posting = term.cursor.Find(candidate.slot);
       if (posting != nullptr) {
         candidate.sum += term.weight * double{posting->weight};
         candidate.has_term = true;
       }
-      if (!CanPrune(candidate.sum + rest)) candidates_[kept++] = candidate;
+      if (!CanPrune(candidate.sum + rest)) candidates_[kept_count++] = candidate;
     }
-    candidates_.resize(kept);
+    candidates_.resize(kept_count);
   }
 }
 

@@ -47,22 +47,22 @@ class EditRangeFinder {
   }
 
  private:
-  // Scans the next value, which is reached by the first `taken` steps.
-  Status ScanValue(size_t taken) {
+  // Scans the next value, which is reached by the first `step_index` steps.
+  Status ScanValue(size_t step_index) {
     scanner_.SkipSpace();
-    if (taken < steps_.size()) {
-      const bool is_key = steps_[taken].kind == Step::Kind::kKey;
+    if (step_index < steps_.size()) {
+      const bool is_key = steps_[step_index].kind == Step::Kind::kKey;
       if (scanner_.Peek() == (is_key ? '{' : '[')) {
-        return is_key ? ScanObject(taken) : ScanArray(taken);
+        return is_key ? ScanObject(step_index) : ScanArray(step_index);
       }
     }
     const size_t begin = scanner_.offset();
-    VECTRON_RETURN_IF_ERROR(scanner_.SkipValue(taken));
-    range_ = EditRange{.begin = begin, .end = scanner_.offset(), .steps_taken = taken};
+    VECTRON_RETURN_IF_ERROR(scanner_.SkipValue(step_index));
+    range_ = EditRange{.begin = begin, .end = scanner_.offset(), .steps_taken = step_index};
     return OkStatus();
   }
 
-  Status ScanObject(size_t taken) {
+  Status ScanObject(size_t step_index) {
     VECTRON_RETURN_IF_ERROR(scanner_.Take('{', "an object"));
     scanner_.SkipSpace();
     const bool is_empty = scanner_.Peek() == '}';
@@ -72,9 +72,10 @@ class EditRangeFinder {
       VECTRON_RETURN_IF_ERROR(scanner_.TakeString(&raw));
       scanner_.SkipSpace();
       VECTRON_RETURN_IF_ERROR(scanner_.Take(':', "':'"));
-      const bool matches = UnescapeJsonString(raw) == steps_[taken].key;
+      const bool matches = UnescapeJsonString(raw) == steps_[step_index].key;
       is_found = is_found || matches;
-      VECTRON_RETURN_IF_ERROR(matches ? ScanValue(taken + 1) : scanner_.SkipValue(taken + 1));
+      VECTRON_RETURN_IF_ERROR(matches ? ScanValue(step_index + 1)
+                                      : scanner_.SkipValue(step_index + 1));
       scanner_.SkipSpace();
       if (!scanner_.TryTake(',')) break;
       scanner_.SkipSpace();
@@ -82,20 +83,21 @@ class EditRangeFinder {
     if (!is_found) {
       range_ = EditRange{.begin = scanner_.offset(),
                          .end = scanner_.offset(),
-                         .steps_taken = taken,
+                         .steps_taken = step_index,
                          .is_missing_key = true,
                          .follows_member = !is_empty};
     }
     return scanner_.Take('}', "'}'");
   }
 
-  Status ScanArray(size_t taken) {
+  Status ScanArray(size_t step_index) {
     VECTRON_RETURN_IF_ERROR(scanner_.Take('[', "an array"));
     scanner_.SkipSpace();
     range_.reset();  // Discard the match from an earlier duplicate key.
     for (uint64_t i = 0; scanner_.Peek() != ']'; ++i) {
-      const bool matches = i == steps_[taken].element;
-      VECTRON_RETURN_IF_ERROR(matches ? ScanValue(taken + 1) : scanner_.SkipValue(taken + 1));
+      const bool matches = i == steps_[step_index].element;
+      VECTRON_RETURN_IF_ERROR(matches ? ScanValue(step_index + 1)
+                                      : scanner_.SkipValue(step_index + 1));
       scanner_.SkipSpace();
       if (!scanner_.TryTake(',')) break;
       scanner_.SkipSpace();
@@ -132,11 +134,11 @@ class Merger {
   // Appends `value` to `out`, with the patch applied at `steps`.
   Status Append(std::string_view value, std::span<const Step> steps, std::string* out) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + value.size() * work::kParsedByte));
-    const auto every = std::find_if(steps.begin(), steps.end(), [](const Step& step) {
+    const auto wildcard = std::find_if(steps.begin(), steps.end(), [](const Step& step) {
       return step.kind == Step::Kind::kEveryElement;
     });
-    const auto array_steps = static_cast<size_t>(every - steps.begin());
-    const bool is_to_array = every != steps.end();
+    const auto array_steps = static_cast<size_t>(wildcard - steps.begin());
+    const bool is_to_array = wildcard != steps.end();
     VECTRON_ASSIGN_OR_RETURN(const std::optional<EditRange> range,
                              EditRangeFinder(value, steps.first(array_steps)).Find());
     if (!range.has_value()) {

@@ -16,7 +16,7 @@
 #include "model/point.h"
 #include "model/text/text_version.h"
 
-// The compiled form of filters. A filter travels as a message (filter_ref.h), and is compiled where
+// The compiled form of filters. A filter is sent as a message (filter_ref.h), and is compiled where
 // it is evaluated.
 
 namespace vectron {

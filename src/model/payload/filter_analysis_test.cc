@@ -108,20 +108,20 @@ TEST(FilterAnalysisTest, AddsOptionsOnlyWhenNeeded) {
   AddIndexOptions(schema, &filter);
   ASSERT_EQ(filter.message().options().text_fields_size(), 1);
   EXPECT_EQ(filter.message().options().text_fields(0).path(), "title");
-  FilterRef again = filter;
-  AddIndexOptions(schema, &again);
-  EXPECT_EQ(again, filter);
+  FilterRef copy = filter;
+  AddIndexOptions(schema, &copy);
+  EXPECT_EQ(copy, filter);
 }
 
 TEST(FilterAnalysisTest, RejectsInvalidTextAnalysis) {
-  const std::pair<const char*, const char*> wrong[] = {
+  const std::pair<const char*, const char*> invalid_cases[] = {
       {R"({"text_analysis":[]})", "filter.text_analysis: expected an object"},
       {R"({"text_analysis":{"a":{"tokenizer":"x"}}})",
        "filter.text_analysis.a: 'x' is not a valid tokenizer"},
       {R"({"text_analysis":{"a":{"stemmer":{"type":"snowball","language":"x"}}}})", "'x'"},
       {R"({"must":[{"must":[],"text_analysis":{}}]})", "'text_analysis' is not supported"},
   };
-  for (const auto& [filter, what] : wrong) {
+  for (const auto& [filter, what] : invalid_cases) {
     const auto refused = CompileLoggedJson(filter, FilterVersion::kV2);
     EXPECT_EQ(refused.status().code(), absl::StatusCode::kInvalidArgument) << filter;
     EXPECT_THAT(std::string(refused.status().message()), HasSubstr(what));

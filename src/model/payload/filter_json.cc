@@ -178,11 +178,11 @@ class FilterJsonReader {
   // Accepts an array of conditions or a single condition.
   Status ReadConditions(Value value, const std::string& where, size_t depth,
                         google::protobuf::RepeatedPtrField<model::Condition>* out) {
-    const auto read = [&](Value each, const std::string& at) -> Status {
+    const auto read = [&](Value element, const std::string& at) -> Status {
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kRecord));
       ++shape_.condition_count;
       VECTRON_RETURN_IF_ERROR(CheckFilterShape(shape_));
-      return ReadCondition(each, at, depth + 1, out->Add());
+      return ReadCondition(element, at, depth + 1, out->Add());
     };
     if (value.is_array()) return ReadElements(value, where, read);
     source_.single_conditions.push_back(where);
@@ -192,11 +192,11 @@ class FilterJsonReader {
   Status ReadCondition(Value value, const std::string& where, size_t depth, model::Condition* out) {
     simdjson::dom::object object;
     if (value.get(object) != simdjson::SUCCESS) return InvalidAt(where, "expected an object");
-    const auto has = [&](std::string_view key) {
+    const auto has_key = [&](std::string_view key) {
       return object.at_key(key).error() == simdjson::SUCCESS;
     };
-    if (has("key")) return ReadField(value, where, out->mutable_field());
-    if (has("must") || has("must_not") || has("should") || has("min_should")) {
+    if (has_key("key")) return ReadField(value, where, out->mutable_field());
+    if (has_key("must") || has_key("must_not") || has_key("should") || has_key("min_should")) {
       return ReadFilter(value, where, depth, out->mutable_filter());
     }
     if (object.size() == 0) {
@@ -232,13 +232,13 @@ class FilterJsonReader {
   }
 
   Status ReadIds(Value value, const std::string& where, model::IdList* out) {
-    return ReadValues(value, where, [&](Value each) -> Status {
-      if (uint64_t number = 0; each.get(number) == simdjson::SUCCESS) {
+    return ReadValues(value, where, [&](Value element) -> Status {
+      if (uint64_t number = 0; element.get(number) == simdjson::SUCCESS) {
         out->add_numbers(number);
         return OkStatus();
       }
       std::string_view text;
-      if (each.get(text) != simdjson::SUCCESS) {
+      if (element.get(text) != simdjson::SUCCESS) {
         return InvalidArgument("expected an id: a non-negative integer or a string");
       }
       out->add_texts(CanonicalUuid(text).value_or(std::string(text)));
@@ -298,9 +298,9 @@ class FilterJsonReader {
       if (key == "any" || key == "except") {
         model::ValueList* const list =
             key == "any" ? out->mutable_any_of() : out->mutable_none_of();
-        return ReadValues(member, at, [&](Value each) {
-          if (each.is_bool()) return InvalidArgument("expected a string or an integer");
-          return ReadMatchValue(each, list);
+        return ReadValues(member, at, [&](Value element) {
+          if (element.is_bool()) return InvalidArgument("expected a string or an integer");
+          return ReadMatchValue(element, list);
         });
       }
       // Indexed by model::TextMatch::Kind.
@@ -381,8 +381,8 @@ class FilterJsonReader {
   static Status ReadRing(Value value, const std::string& where, model::GeoPolygon::Ring* out) {
     return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
       if (key != "points") return UnknownKey(where, key);
-      return ReadElements(member, at, [&](Value each, const std::string& place) {
-        return ReadPoint(each, place, out->add_points());
+      return ReadElements(member, at, [&](Value element, const std::string& place) {
+        return ReadPoint(element, place, out->add_points());
       });
     });
   }
@@ -391,8 +391,8 @@ class FilterJsonReader {
     return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {
       if (key == "exterior") return ReadRing(member, at, out->mutable_exterior());
       if (key != "interiors") return UnknownKey(where, key);
-      return ReadElements(member, at, [&](Value each, const std::string& place) {
-        return ReadRing(each, place, out->add_interiors());
+      return ReadElements(member, at, [&](Value element, const std::string& place) {
+        return ReadRing(element, place, out->add_interiors());
       });
     });
   }

@@ -39,7 +39,8 @@ void MeasureFilter(const model::Filter& filter, size_t depth, FilterRef::Shape* 
           std::count_if(path.begin(), path.end(), [](char c) { return c == '.' || c == '['; });
       shape->memory_bytes += kConditionMemoryBytes + step_count * kObjectMemoryBytes;
       MeasureList(condition.has_id().numbers_size(), condition.has_id().texts_size(), shape);
-      for (const auto& each : condition.field().predicates()) MeasurePredicate(each, shape);
+      for (const auto& predicate : condition.field().predicates())
+        MeasurePredicate(predicate, shape);
       if (condition.has_filter()) MeasureFilter(condition.filter(), depth + 1, shape);
     }
   }

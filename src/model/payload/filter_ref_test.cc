@@ -12,12 +12,12 @@ namespace vectron {
 namespace {
 
 TEST(FilterRefTest, CombinesFilters) {
-  const FilterRef with = WithIds({PointId(1), PointId("a\"b")});
+  const FilterRef with_ids = WithIds({PointId(1), PointId("a\"b")});
   EXPECT_TRUE(AllOf(FilterRef(), FilterRef()).empty());
-  EXPECT_EQ(AllOf(FilterRef(), with), with);
-  EXPECT_EQ(AllOf(with, JsonFilter(R"({"must":{"has_id":[1,"a\"b"]}})")), with);
-  EXPECT_TRUE(AnyOf({with, FilterRef()}).empty());
-  EXPECT_EQ(AllOf(with, WithoutIds({PointId(2)})),
+  EXPECT_EQ(AllOf(FilterRef(), with_ids), with_ids);
+  EXPECT_EQ(AllOf(with_ids, JsonFilter(R"({"must":{"has_id":[1,"a\"b"]}})")), with_ids);
+  EXPECT_TRUE(AnyOf({with_ids, FilterRef()}).empty());
+  EXPECT_EQ(AllOf(with_ids, WithoutIds({PointId(2)})),
             JsonFilter(R"({"must":[{"must":{"has_id":[1,"a\"b"]}},{"must_not":{"has_id":[2]}}]})"));
   EXPECT_EQ(AnyOf({WithVector("v"), WithField("a")}),
             JsonFilter(R"({"should":[{"must":{"has_vector":"v"}},)"

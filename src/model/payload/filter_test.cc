@@ -86,15 +86,15 @@ TEST(FilterTest, VersionOneSemanticsAreUnchanged) {
       {R"("match":{"text":"缓存"})", R"("缓存")", false, true,
        R"("a":{"tokenizer":"multilingual","min_token_len":2})"},
   };
-  for (const auto& each : cases) {
+  for (const auto& test_case : cases) {
     const std::string filter = fmt::format(R"({{"text_analysis":{{{}}},"must":{{"key":"a",{}}}}})",
-                                           each.analysis, each.predicate);
-    const std::string payload = fmt::format(R"({{"a":{}}})", each.value);
+                                           test_case.analysis, test_case.predicate);
+    const std::string payload = fmt::format(R"({{"a":{}}})", test_case.value);
     EXPECT_EQ(*Matches(*CompileLoggedJson(filter, FilterVersion::kV1), {.payload = payload}),
-              each.v1)
+              test_case.v1)
         << filter;
     EXPECT_EQ(*Matches(*CompileLoggedJson(filter, FilterVersion::kCurrent), {.payload = payload}),
-              each.current)
+              test_case.current)
         << filter;
   }
 }
@@ -205,23 +205,23 @@ TEST(FilterTest, RejectsPointConditionsInsideNested) {
 }
 
 TEST(FilterTest, ClausesCombine) {
-  const std::string yes = R"({"has_id":[3,7]})";
-  const std::string no = R"({"has_vector":"text"})";
-  EXPECT_TRUE(Holds(yes));
-  EXPECT_FALSE(Holds(no));
+  const std::string matching = R"({"has_id":[3,7]})";
+  const std::string non_matching = R"({"has_vector":"text"})";
+  EXPECT_TRUE(Holds(matching));
+  EXPECT_FALSE(Holds(non_matching));
   EXPECT_TRUE(Holds(R"({"has_vector":"image"})"));
   EXPECT_TRUE(Passes("{}"));
   EXPECT_TRUE(Passes("", ""));
-  EXPECT_TRUE(Passes(fmt::format(R"({{"must":{},"must_not":[{}]}})", yes, no)));
-  EXPECT_TRUE(Passes(fmt::format(R"({{"should":[{},{}]}})", yes, no)));
-  EXPECT_FALSE(Passes(fmt::format(R"({{"should":[{0},{0}]}})", no)));
+  EXPECT_TRUE(Passes(fmt::format(R"({{"must":{},"must_not":[{}]}})", matching, non_matching)));
+  EXPECT_TRUE(Passes(fmt::format(R"({{"should":[{},{}]}})", matching, non_matching)));
+  EXPECT_FALSE(Passes(fmt::format(R"({{"should":[{0},{0}]}})", non_matching)));
   const auto at_least = [&](int count) {
     return Passes(fmt::format(R"({{"min_should":{{"conditions":[{0},{1},{0}],"min_count":{2}}}}})",
-                              yes, no, count));
+                              matching, non_matching, count));
   };
   EXPECT_TRUE(at_least(2));
   EXPECT_FALSE(at_least(3));
-  EXPECT_TRUE(Holds(fmt::format(R"({{"must_not":[{{"must":[{}]}}]}})", no)));
+  EXPECT_TRUE(Holds(fmt::format(R"({{"must_not":[{{"must":[{}]}}]}})", non_matching)));
 }
 
 TEST(FilterTest, SlicesAreDisjoint) {
@@ -267,9 +267,9 @@ TEST(FilterTest, ErrorsIncludeLocation) {
   // Duplicate keys are ambiguous.
   EXPECT_THAT(message(R"({"must":[{"has_id":[1]}],"must":[{"has_id":[2]}]})"),
               HasSubstr("filter: 'must' appears twice"));
-  for (const char* more :
+  for (const char* extra :
        {R"("is_null":false)", R"("is_empty":false)", R"("values_count":{"gt":1})"}) {
-    EXPECT_THAT(message(fmt::format(R"({{"must":{{"key":"a","match":{{"value":1}},{}}}}})", more)),
+    EXPECT_THAT(message(fmt::format(R"({{"must":{{"key":"a","match":{{"value":1}},{}}}}})", extra)),
                 HasSubstr("must be separate conditions"));
   }
   EXPECT_THAT(message(R"({"should":{"must":[{},{"key":"a","range":{"lt":"soon"}}]}})"),

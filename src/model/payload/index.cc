@@ -40,8 +40,8 @@ constexpr Name<MemoryPlacement> kMemoryNames[] = {
 // Returns an empty name for an unknown value, which can come from external input.
 template <typename Enum>
 std::string_view NameOf(std::span<const Name<Enum>> names, Enum value) {
-  for (const auto& known : names) {
-    if (known.value == value) return known.name;
+  for (const auto& entry : names) {
+    if (entry.value == value) return entry.name;
   }
   return {};
 }
@@ -50,9 +50,9 @@ template <typename Enum>
 StatusOr<Enum> FromName(std::string_view what, std::span<const Name<Enum>> names,
                         std::string_view name) {
   std::vector<std::string_view> all;
-  for (const auto& known : names) {
-    if (known.name == name) return known.value;
-    all.push_back(known.name);
+  for (const auto& entry : names) {
+    if (entry.name == name) return entry.value;
+    all.push_back(entry.name);
   }
   return InvalidArgument(
       fmt::format("'{}' is not a valid {}; expected one of {}", name, what, fmt::join(all, ", ")));

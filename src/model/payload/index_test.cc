@@ -40,9 +40,9 @@ TEST(PayloadIndexTest, LimitsIndexCountAndSchemaBytes) {
   }
   EXPECT_EQ(ReasonOf(PutPayloadIndex("more", index, &schema)), Reason::kLimitExceeded);
   EXPECT_TRUE(PutPayloadIndex("f0", {.type = PayloadType::kBool}, &schema).ok());
-  PayloadIndex wordy{.type = PayloadType::kText};
-  wordy.text.stopwords = {std::string(kPayloadSchemaBytesMax, 'x')};
-  EXPECT_EQ(ReasonOf(PutPayloadIndex("f0", wordy, &schema)), Reason::kLimitExceeded);
+  PayloadIndex oversized{.type = PayloadType::kText};
+  oversized.text.stopwords = {std::string(kPayloadSchemaBytesMax, 'x')};
+  EXPECT_EQ(ReasonOf(PutPayloadIndex("f0", oversized, &schema)), Reason::kLimitExceeded);
   EXPECT_EQ(schema.size(), kPayloadIndexesMax);
   EXPECT_EQ(schema.at("f0").type, PayloadType::kBool);
 }

@@ -42,12 +42,13 @@ class Matcher {
   }
   bool EvaluateOne(const HasIdSet& condition) {
     ChargeWork(work::kRecord);
-    StatusOr<bool> has =
+    StatusOr<bool> is_member =
         MakeError(Reason::kUnsupported,
                   fmt::format("has_id_set \"{}\" is not supported here", condition.name));
-    if (subject_.id_sets != nullptr) has = subject_.id_sets->Has(condition.name, *subject_.id);
-    if (!has.ok()) failure_ = has.status();
-    return has.value_or(false);
+    if (subject_.id_sets != nullptr)
+      is_member = subject_.id_sets->Has(condition.name, *subject_.id);
+    if (!is_member.ok()) failure_ = is_member.status();
+    return is_member.value_or(false);
   }
   bool EvaluateOne(const HasVector& condition) {
     return std::find(subject_.vector_names.begin(), subject_.vector_names.end(), condition.name) !=

@@ -17,13 +17,13 @@ namespace {
 
 using Step = PayloadPath::Step;
 
-void Collect(PayloadValue value, const std::vector<Step>& steps, size_t taken,
+void Collect(PayloadValue value, const std::vector<Step>& steps, size_t step_index,
              std::vector<PayloadValue>* values) {
-  if (taken == steps.size()) {
+  if (step_index == steps.size()) {
     values->push_back(value);
     return;
   }
-  const Step& step = steps[taken];
+  const Step& step = steps[step_index];
   if (step.kind == Step::Kind::kKey) {
     simdjson::dom::object object;
     if (value.get(object) != simdjson::SUCCESS) return;
@@ -36,7 +36,7 @@ void Collect(PayloadValue value, const std::vector<Step>& steps, size_t taken,
       last = member.value;
       found = &last;
     }
-    if (found != nullptr) Collect(last, steps, taken + 1, values);
+    if (found != nullptr) Collect(last, steps, step_index + 1, values);
     return;
   }
   simdjson::dom::array array;
@@ -45,7 +45,7 @@ void Collect(PayloadValue value, const std::vector<Step>& steps, size_t taken,
   for (const PayloadValue element : array) {
     ChargeWork(work::kStep);
     const bool is_selected = step.kind == Step::Kind::kEveryElement || i == step.element;
-    if (is_selected) Collect(element, steps, taken + 1, values);
+    if (is_selected) Collect(element, steps, step_index + 1, values);
     ++i;
   }
 }

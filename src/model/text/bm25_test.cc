@@ -28,10 +28,10 @@ uint32_t IndexOf(std::string_view word) {
 TEST(Bm25Test, IndicesMatchFastembed) {
   EXPECT_EQ(IndexOf("hello"), 0x248bfa47u);
   EXPECT_EQ(IndexOf("test"), 0u - 0xba6bd213u);
-  Bm25Options whole = Plain();
-  whole.text = {.tokenizer = Tokenizer::kWhitespace, .lowercase = false};
+  Bm25Options whitespace_options = Plain();
+  whitespace_options.text = {.tokenizer = Tokenizer::kWhitespace, .lowercase = false};
   const std::string_view text = "Hello,world!";
-  EXPECT_EQ(Embed(text, whole, Bm25Role::kQuery).indices.size(), 1u);
+  EXPECT_EQ(Embed(text, whitespace_options, Bm25Role::kQuery).indices.size(), 1u);
 }
 
 TEST(Bm25Test, DocumentWeightsSaturateAndDependOnLength) {
@@ -81,7 +81,7 @@ TEST(Bm25Test, ParsesAndValidatesOptions) {
             (TextAnalysis{.stopword_languages = {"hebrew"}}));
   EXPECT_EQ(ParseBm25Options(R"({"language":"none"})")->text, TextAnalysis());
 
-  const std::pair<const char*, const char*> wrong[] = {
+  const std::pair<const char*, const char*> invalid_cases[] = {
       {R"({"k":-1})", "'k'"},
       {R"({"b":1.5})", "'b'"},
       {R"({"avg_len":0})", "'avg_len'"},
@@ -93,7 +93,7 @@ TEST(Bm25Test, ParsesAndValidatesOptions) {
       {R"([])", "object"},
       {R"({)", "BM25"},
   };
-  for (const auto& [json, what] : wrong) {
+  for (const auto& [json, what] : invalid_cases) {
     const auto refused = ParseBm25Options(json);
     EXPECT_EQ(refused.status().code(), absl::StatusCode::kInvalidArgument) << json;
     EXPECT_THAT(std::string(refused.status().message()), HasSubstr(what)) << json;

@@ -17,7 +17,7 @@ bool IsFunctionWord(std::string_view word) {
     StringSet words;
     for (const char* language : {"chinese", "japanese"}) {
       const std::string list(StopwordsOf(language));
-      for (const auto each : absl::StrSplit(list, ' ')) words.insert(std::string(each));
+      for (const auto entry : absl::StrSplit(list, ' ')) words.insert(std::string(entry));
     }
     return words;
   }();

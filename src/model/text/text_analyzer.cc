@@ -172,8 +172,8 @@ class TextAnalyzer::Run {
     }
     if (std::all_of(segments.begin(), segments.end(), is_stopword)) return;
     // Treat such a short query as one word, whether or not it is in the dictionary.
-    const std::string_view whole = JoinSegments(segments);
-    if (CountCharacters(whole) == n && n <= analyzer_.len_max_) return take(whole);
+    const std::string_view joined = JoinSegments(segments);
+    if (CountCharacters(joined) == n && n <= analyzer_.len_max_) return take(joined);
     std::for_each(segments.begin(), segments.end(), take);
     if (analyzer_.len_min_ > 1) ForEachQueryNgram(segments, n, take);
   }
@@ -225,9 +225,9 @@ TextAnalyzer::TextAnalyzer(const TextAnalysis& analysis)
                                     : std::numeric_limits<size_t>::max())) {
   const auto add = [this](std::string_view word) {
     std::string composed;
-    std::string simple(ComposeAccents(word, &composed));
-    NormalizeWord(&simple);
-    stopwords_.insert(std::move(simple));
+    std::string normalized(ComposeAccents(word, &composed));
+    NormalizeWord(&normalized);
+    stopwords_.insert(std::move(normalized));
   };
   for (const std::string& language : analysis.stopword_languages) {
     Split(

@@ -32,8 +32,8 @@ using vectron::testing::PortOf;
 std::string ReadAll(int fd) {
   std::string all;
   char bytes[4096];
-  for (ssize_t got = 0; (got = recv(fd, bytes, sizeof(bytes), 0)) > 0;) {
-    all.append(bytes, static_cast<size_t>(got));
+  for (ssize_t bytes_read = 0; (bytes_read = recv(fd, bytes, sizeof(bytes), 0)) > 0;) {
+    all.append(bytes, static_cast<size_t>(bytes_read));
   }
   return all;
 }

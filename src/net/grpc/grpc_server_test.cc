@@ -50,31 +50,31 @@ class EchoService final : public Service {
       call->response()->set_service(call->request().service());
       if (call->request().service() != "held") return call->Finish(grpc::Status::OK);
       MutexLock lock(mutex_);
-      held_ = call;
+      held_call_ = call;
       changed_.NotifyAll();
     });
   }
 
   void WaitHeld() {
     MutexLock lock(mutex_);
-    while (held_ == nullptr) changed_.Wait(mutex_);
+    while (held_call_ == nullptr) changed_.Wait(mutex_);
   }
   // Waits until the client cancels the held call.
   void WaitCancelled() {
     WaitHeld();
     MutexLock lock(mutex_);
-    while (!held_->cancelled()) changed_.WaitFor(mutex_, milliseconds(1));
+    while (!held_call_->cancelled()) changed_.WaitFor(mutex_, milliseconds(1));
   }
   void Release() {
     MutexLock lock(mutex_);
-    held_->Finish(grpc::Status::OK);
-    held_ = nullptr;
+    held_call_->Finish(grpc::Status::OK);
+    held_call_ = nullptr;
   }
 
  private:
   Mutex mutex_;
   CondVar changed_;
-  Call* held_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  Call* held_call_ ABSL_GUARDED_BY(mutex_) = nullptr;
 };
 
 class ServedCallsTest : public ::testing::Test {
@@ -400,8 +400,8 @@ TEST_F(ServedCallsTest, ReflectionDescribesServices) {
     ServerReflectionRequest request;
     request.set_list_services("*");
     std::vector<std::string> names;
-    const auto listed = round_trip(request);
-    for (const auto& service : listed.list_services_response().service()) {
+    const auto list_response = round_trip(request);
+    for (const auto& service : list_response.list_services_response().service()) {
       names.push_back(service.name());
     }
     EXPECT_THAT(names, Contains("test.Echo"));

@@ -122,9 +122,9 @@ void OutgoingMessage::Set(std::string message) {
 }
 
 size_t OutgoingMessage::Take(char* out, size_t bytes_max) {
-  size_t taken = 0;
+  size_t consumed = 0;
   // The peer's flow-control window may be as small as one byte.
-  while (taken < bytes_max && unsent_bytes_ > 0) {
+  while (consumed < bytes_max && unsent_bytes_ > 0) {
     std::string_view left = message_;
     if (unsent_bytes_ > left.size()) {
       left = {prefix_ + kMessagePrefixBytes - (unsent_bytes_ - left.size()),
@@ -132,26 +132,26 @@ size_t OutgoingMessage::Take(char* out, size_t bytes_max) {
     } else {
       left.remove_prefix(left.size() - unsent_bytes_);
     }
-    const size_t part = left.copy(out + taken, bytes_max - taken);
+    const size_t part = left.copy(out + consumed, bytes_max - consumed);
     unsent_bytes_ -= part;
-    taken += part;
+    consumed += part;
   }
   if (unsent_bytes_ == 0) message_ = std::string();
-  return taken;
+  return consumed;
 }
 
 size_t MessageAssembler::Feed(std::string_view bytes) {
-  size_t taken = 0;
+  size_t consumed = 0;
   while (state_ == State::kIncomplete && prefix_bytes_ < kMessagePrefixBytes) {
-    if (taken == bytes.size()) return taken;
-    prefix_[prefix_bytes_++] = static_cast<uint8_t>(bytes[taken++]);
+    if (consumed == bytes.size()) return consumed;
+    prefix_[prefix_bytes_++] = static_cast<uint8_t>(bytes[consumed++]);
     if (prefix_bytes_ == kMessagePrefixBytes) OnPrefix();
   }
-  if (state_ != State::kIncomplete) return taken;
-  const size_t chunk_bytes = std::min(message_bytes_ - message_.size(), bytes.size() - taken);
-  message_.append(bytes.substr(taken, chunk_bytes));
+  if (state_ != State::kIncomplete) return consumed;
+  const size_t chunk_bytes = std::min(message_bytes_ - message_.size(), bytes.size() - consumed);
+  message_.append(bytes.substr(consumed, chunk_bytes));
   if (message_.size() == message_bytes_) state_ = State::kComplete;
-  return taken + chunk_bytes;
+  return consumed + chunk_bytes;
 }
 
 void MessageAssembler::OnPrefix() {

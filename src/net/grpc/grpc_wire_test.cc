@@ -67,14 +67,14 @@ TEST(BinaryHeaderTest, DecodesWithAndWithoutPadding) {
 }
 
 TEST(OutgoingMessageTest, CanBeCopiedInPiecesOfAnySize) {
-  const std::string whole = Framed("some message");
-  for (size_t step = 1; step <= whole.size() + 1; ++step) {
+  const std::string framed = Framed("some message");
+  for (size_t step = 1; step <= framed.size() + 1; ++step) {
     OutgoingMessage message;
     message.Set("some message");
     std::string out(step, '\0');
     std::string all;
     while (message.unsent_bytes() > 0) all.append(out, 0, message.Take(out.data(), step));
-    EXPECT_EQ(all, whole) << step;
+    EXPECT_EQ(all, framed) << step;
     EXPECT_EQ(message.Take(out.data(), step), 0u);
   }
 }

@@ -38,7 +38,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     }
     {
       MutexLock lock(mutex_);
-      known_ = service_.HasService(request_.service());
+      is_known_service_ = service_.HasService(request_.service());
       ready_ = true;
     }
     service_.Add(shared_from_this());
@@ -72,7 +72,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     {
       MutexLock lock(mutex_);
       if (!ready_ || finished_ || writing_) return;
-      const auto now = known_ ? StatusOf(serving) : HealthResponse::SERVICE_UNKNOWN;
+      const auto now = is_known_service_ ? StatusOf(serving) : HealthResponse::SERVICE_UNKNOWN;
       finish = ended_;
       if (finish) {
         finished_ = true;
@@ -93,7 +93,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
   HealthService& service_;
   HealthRequest request_;
   Mutex mutex_;
-  bool known_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_known_service_ ABSL_GUARDED_BY(mutex_) = false;
   bool ready_ ABSL_GUARDED_BY(mutex_) = false;  // The request has been read.
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
   bool ended_ ABSL_GUARDED_BY(mutex_) = false;

@@ -49,10 +49,10 @@ class Http2Connection final : public Http2Transport {
   // Used by ServerCall -----------------------------------------------------
 
   using Http2Transport::loop;  // Thread-safe once there are calls.
-  // Runs `act` on the session, and then schedules the resulting events and output.
+  // Runs `action` on the session, and then schedules the resulting events and output.
   template <typename Act>
-  void WithSession(Act&& act) {
-    act(session_);
+  void WithSession(Act&& action) {
+    action(session_);
     DispatchEvents();
     ScheduleFlush();
   }

@@ -137,14 +137,14 @@ Http2Session::~Http2Session() { VECTRON_CHECK(streams_.empty()); }
 
 bool Http2Session::Receive(std::string_view bytes) {
   if (http_ == nullptr) return true;
-  const ssize_t taken = nghttp2_session_mem_recv(
+  const ssize_t consumed = nghttp2_session_mem_recv(
       http_.get(), reinterpret_cast<const uint8_t*>(bytes.data()), bytes.size());
-  if (taken >= 0) {
+  if (consumed >= 0) {
     preface_bytes_ = std::min<size_t>(preface_bytes_ + bytes.size(), NGHTTP2_CLIENT_MAGIC_LEN);
     if (refusal_sent_) GoAway();
     return true;
   }
-  if (taken == NGHTTP2_ERR_BAD_CLIENT_MAGIC) return false;
+  if (consumed == NGHTTP2_ERR_BAD_CLIENT_MAGIC) return false;
   // nghttp2 handles ordinary protocol errors itself. This one is fatal, such as a flood or an
   // allocation failure.
   nghttp2_session_terminate_session(http_.get(), NGHTTP2_ENHANCE_YOUR_CALM);
@@ -254,8 +254,9 @@ void Http2Session::OnData(int32_t id, std::string_view bytes) {
     nghttp2_session_consume_stream(http_.get(), id, bytes.size());
     return;
   }
-  const size_t fed = WantsInput(*stream) && stream->pending().empty() ? Feed(stream, bytes) : 0;
-  stream->pending_.append(bytes.substr(fed));
+  const size_t consumed =
+      WantsInput(*stream) && stream->pending().empty() ? Feed(stream, bytes) : 0;
+  stream->pending_.append(bytes.substr(consumed));
   Count(stream);
   if (received_bytes_.load(std::memory_order_relaxed) > options_.received_bytes_max &&
       stream->counted_bytes_ > kSmallBytes) {
@@ -274,9 +275,9 @@ void Http2Session::OnInputEnd(int32_t id) {
 }
 
 size_t Http2Session::Feed(Http2Stream* stream, std::string_view bytes) {
-  const size_t fed = stream->assembler_.Feed(bytes);
-  nghttp2_session_consume_stream(http_.get(), stream->id_, fed);
-  return fed;
+  const size_t consumed = stream->assembler_.Feed(bytes);
+  nghttp2_session_consume_stream(http_.get(), stream->id_, consumed);
+  return consumed;
 }
 
 void Http2Session::FeedPending(Http2Stream* stream) {

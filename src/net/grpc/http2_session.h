@@ -137,9 +137,9 @@ class Http2Session {
   // stop receiving.
   bool IsCongested() const;
   CallEvents TakeEvents() {
-    CallEvents taken = std::move(events_);
+    CallEvents events = std::move(events_);
     events_.clear();
-    return taken;
+    return events;
   }
 
   // Stream operations. See the ServerCall methods of the same names.

@@ -42,8 +42,10 @@ class Http2SessionTest : public ::testing::Test {
     session_.Close();
     CollectEvents();
     for (const auto& call : calls_) {
-      const auto ends = [](Kind kind) { return kind == Kind::kClosed || kind == Kind::kAborted; };
-      EXPECT_EQ(std::count_if(call->events.begin(), call->events.end(), ends), 1);
+      const auto is_terminal = [](Kind kind) {
+        return kind == Kind::kClosed || kind == Kind::kAborted;
+      };
+      EXPECT_EQ(std::count_if(call->events.begin(), call->events.end(), is_terminal), 1);
     }
     EXPECT_EQ(received_bytes_.load(), 0u);
   }
@@ -159,20 +161,20 @@ TEST_F(Http2SessionTest, CallCanFinishBeforeRequestEnds) {
 }
 
 TEST_F(Http2SessionTest, RejectsNonGrpcRequests) {
-  const auto with = [](const std::string& name, const std::string& value) {
+  const auto headers_with = [](const std::string& name, const std::string& value) {
     auto headers = Http2Peer::GrpcHeaders(kEcho);
     for (auto& [key, old] : headers) {
       if (key == name) old = value;
     }
     return headers;
   };
-  const int32_t html = peer_.Request(with("content-type", "text/html"), "");
-  const int32_t web = peer_.Request(with("content-type", "application/grpc-web"), "");
-  const int32_t get = peer_.Request(with(":method", "GET"), "");
+  const int32_t html = peer_.Request(headers_with("content-type", "text/html"), "");
+  const int32_t web = peer_.Request(headers_with("content-type", "application/grpc-web"), "");
+  const int32_t get = peer_.Request(headers_with(":method", "GET"), "");
   auto long_headers = Http2Peer::GrpcHeaders(kEcho);
   long_headers.emplace_back("x", std::string(20'000, 'x'));
   const int32_t large = peer_.Request(long_headers, "");
-  const int32_t proto = peer_.Request(with("content-type", "application/grpc+proto"), "");
+  const int32_t proto = peer_.Request(headers_with("content-type", "application/grpc+proto"), "");
   Exchange();
   EXPECT_EQ(peer_.response(html).headers.at(":status"), "415");
   EXPECT_EQ(peer_.response(web).headers.at(":status"), "415");
@@ -312,7 +314,7 @@ TEST_F(Http2SessionTest, AbortsTimedOutCalls) {
   headers.emplace_back("grpc-timeout", "10S");
   const int32_t due = peer_.Request(headers, Framed("x"));
   const int32_t stalled = peer_.Request(Http2Peer::GrpcHeaders(kEcho), "\0\0", true);
-  const int32_t fine = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"), true);
+  const int32_t valid_stream = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"), true);
   Exchange();
   const TimePoint now = SystemClock().Now();
   session_.AbortTimedOut(now + std::chrono::seconds(8), std::chrono::seconds(60));
@@ -324,7 +326,7 @@ TEST_F(Http2SessionTest, AbortsTimedOutCalls) {
   EXPECT_EQ(peer_.response(stalled).headers.at("grpc-status"), "1");
   EXPECT_EQ(Accepted(0).events.back(), Kind::kAborted);
   EXPECT_EQ(Accepted(1).events.back(), Kind::kAborted);
-  EXPECT_FALSE(peer_.response(fine).ended);
+  EXPECT_FALSE(peer_.response(valid_stream).ended);
 }
 
 TEST_F(Http2SessionTest, GoAwayWaitsForInFlightCalls) {
@@ -424,17 +426,17 @@ TEST_F(Http2SessionTest, AbortedStreamSendsStatusAfterMessages) {
 }
 
 TEST_F(Http2SessionTest, ValidatesTimeoutHeader) {
-  const auto with = [](const std::string& timeout) {
+  const auto headers_with = [](const std::string& timeout) {
     auto headers = Http2Peer::GrpcHeaders(kEcho);
     headers.emplace_back("grpc-timeout", timeout);
     return headers;
   };
-  const int32_t none = peer_.Request(with("-5m"), Framed("x"));
-  const int32_t over = peer_.Request(with("0m"), Framed("x"));
-  const int32_t far = peer_.Request(with("99999999H"), Framed("x"));
+  const int32_t none = peer_.Request(headers_with("-5m"), Framed("x"));
+  const int32_t expired_stream = peer_.Request(headers_with("0m"), Framed("x"));
+  const int32_t far = peer_.Request(headers_with("99999999H"), Framed("x"));
   Exchange();
   EXPECT_EQ(peer_.response(none).headers.at("grpc-status"), "3");
-  EXPECT_EQ(peer_.response(over).headers.at("grpc-status"), "4");
+  EXPECT_EQ(peer_.response(expired_stream).headers.at("grpc-status"), "4");
   EXPECT_FALSE(peer_.response(far).ended);
   ASSERT_EQ(calls_.size(), 1u);
   EXPECT_EQ(Accepted().head.timeout, std::nullopt);

@@ -27,11 +27,11 @@ class LiveCalls {
   }
   void Leave() {
     MutexLock lock(mutex_);
-    if (--count_ == 0) none_.NotifyAll();
+    if (--count_ == 0) drained_.NotifyAll();
   }
   void WaitNone() {
     MutexLock lock(mutex_);
-    while (count_ > 0) none_.Wait(mutex_);
+    while (count_ > 0) drained_.Wait(mutex_);
   }
   // Returns false if calls are still in flight after the timeout.
   bool WaitNone(Duration timeout) {
@@ -40,14 +40,14 @@ class LiveCalls {
     while (count_ > 0) {
       const Duration left = until - SystemClock().Now();
       if (left <= Duration::zero()) return false;
-      none_.WaitFor(mutex_, left);
+      drained_.WaitFor(mutex_, left);
     }
     return true;
   }
 
  private:
   Mutex mutex_;
-  CondVar none_;
+  CondVar drained_;
   size_t count_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

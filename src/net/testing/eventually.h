@@ -7,10 +7,10 @@
 
 namespace vectron::testing {
 
-// Polls `holds` until it is true. Returns false after 20 s.
-inline bool Eventually(const std::function<bool()>& holds) {
+// Polls `condition` until it is true. Returns false after 20 s.
+inline bool Eventually(const std::function<bool()>& condition) {
   const TimePoint until = SystemClock().Now() + std::chrono::seconds(20);
-  while (!holds()) {
+  while (!condition()) {
     if (SystemClock().Now() > until) return false;
     SleepUntil(SystemClock().Now() + std::chrono::milliseconds(5));
   }

@@ -77,8 +77,8 @@ class Http2Peer {
     return id;
   }
   // Appends to the body of a request that is still open.
-  void Send(int32_t id, std::string_view more, bool keep_open = false) {
-    bodies_[id].bytes.append(more);
+  void Send(int32_t id, std::string_view data, bool keep_open = false) {
+    bodies_[id].bytes.append(data);
     bodies_[id].keep_open = keep_open;
     nghttp2_session_resume_data(session_, id);
   }

@@ -38,7 +38,7 @@ class TcpProxy {
     thread_ = std::make_unique<Thread>("proxy", ThreadPriority::kNormal, [this] { Run(); });
   }
   ~TcpProxy() {
-    Do([this] { stops_ = true; });
+    Do([this] { stop_requested_ = true; });
     thread_->Join();
   }
 
@@ -82,7 +82,7 @@ class TcpProxy {
   }
 
   void Run() {
-    while (!stops_) {
+    while (!stop_requested_) {
       std::vector<pollfd> polled = {{wake_.get(), POLLIN, 0}, {listener_.get(), POLLIN, 0}};
       if (!is_stalled_) {
         for (const Pair& pair : pairs_) {
@@ -98,8 +98,8 @@ class TcpProxy {
             (polled[i + 1].revents == 0 || Forward(pair->server, pair->client, false));
         pair = keep_open ? std::next(pair) : pairs_.erase(pair);
       }
-      if (breaks_) pairs_.clear();
-      breaks_ = false;
+      if (break_requested_) pairs_.clear();
+      break_requested_ = false;
       if (polled[1].revents != 0) Accept();
       if (polled[0].revents != 0) {
         eventfd_t ignored = 0;
@@ -123,19 +123,19 @@ class TcpProxy {
 
   bool Forward(const net::OwnedFd& from, const net::OwnedFd& to, bool is_to_server) {
     char buffer[16 << 10];
-    ssize_t got = recv(from.get(), buffer, sizeof(buffer), 0);
-    if (got <= 0) return false;
+    ssize_t bytes_read = recv(from.get(), buffer, sizeof(buffer), 0);
+    if (bytes_read <= 0) return false;
     if (is_to_server && breaks_left_ > 0) {
-      if (static_cast<size_t>(got) >= bytes_left_) {
-        got = static_cast<ssize_t>(bytes_left_);
-        breaks_ = true;
+      if (static_cast<size_t>(bytes_read) >= bytes_left_) {
+        bytes_read = static_cast<ssize_t>(bytes_left_);
+        break_requested_ = true;
         --breaks_left_;
         bytes_left_ += break_after_bytes_;
       }
-      bytes_left_ -= static_cast<size_t>(got);
+      bytes_left_ -= static_cast<size_t>(bytes_read);
     }
-    if (is_to_server) sent_bytes_ += static_cast<size_t>(got);
-    return send(to.get(), buffer, static_cast<size_t>(got), MSG_NOSIGNAL) == got;
+    if (is_to_server) sent_bytes_ += static_cast<size_t>(bytes_read);
+    return send(to.get(), buffer, static_cast<size_t>(bytes_read), MSG_NOSIGNAL) == bytes_read;
   }
 
   const uint16_t to_port_;
@@ -152,8 +152,8 @@ class TcpProxy {
   // Accessed only by the proxy thread.
   std::list<Pair> pairs_;
   bool is_stalled_ = false;
-  bool stops_ = false;
-  bool breaks_ = false;
+  bool stop_requested_ = false;
+  bool break_requested_ = false;
   size_t break_after_bytes_ = 0;
   size_t bytes_left_ = 0;
   int breaks_left_ = 0;

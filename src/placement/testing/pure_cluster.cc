@@ -93,14 +93,14 @@ void PureCluster::Run(Duration duration) {
 
 bool PureCluster::Settle(Duration limit) {
   // Longer than it takes to declare a node dead.
-  const Duration quiet = options_.view.repair_after + std::chrono::seconds(10);
+  const Duration quiet_time = options_.view.repair_after + std::chrono::seconds(10);
   TimePoint last = now_;
   for (const TimePoint end = now_ + limit; now_ < end;) {
     const Catalog before = catalog_;
     const size_t transfers = transfer_count_;
     Step();
     if (!(catalog_ == before) || transfers != transfer_count_) last = now_;
-    if (now_ - last > quiet) return true;
+    if (now_ - last > quiet_time) return true;
   }
   return false;
 }
@@ -148,9 +148,9 @@ void PureCluster::FollowMap(NodeId id, Node* node) {
   for (const auto& [name, collection] : node->map->collections) {
     for (const cluster::ShardInfo& shard : collection.shards) {
       GroupState& group = groups_[GroupOf(shard.id)];
-      const bool begins = shard.epoch.conf_version == 1 && group.conf_version == 0;
+      const bool is_initial = shard.epoch.conf_version == 1 && group.conf_version == 0;
       for (const cluster::ShardReplica& replica : shard.replicas) {
-        if (begins) group.voters.emplace(replica.replica, replica.node);
+        if (is_initial) group.voters.emplace(replica.replica, replica.node);
         if (replica.node != id || replica.state == cluster::ReplicaState::kLeaving) continue;
         const bool is_new = node->replicas.insert({GroupOf(shard.id), replica.replica}).second;
         if (is_new) node->corrupt.erase(GroupOf(shard.id));
@@ -191,9 +191,9 @@ void PureCluster::StepGroup(GroupId id, GroupState* group) {
   const bool has_majority = 2 * LiveVoters(id, *group) > group->voters.size();
   const auto leader =
       group->leader.has_value() ? group->voters.find(*group->leader) : group->voters.end();
-  const bool leads =
+  const bool is_leader =
       has_majority && leader != group->voters.end() && IsServing(id, leader->first, leader->second);
-  if (leads) return ChangeMembers(id, group);
+  if (is_leader) return ChangeMembers(id, group);
   group->leader.reset();
   group->copied.clear();
   if (!has_majority || ++group->leaderless < kElectionSteps) return;
@@ -283,20 +283,20 @@ void PureCluster::Schedule() {
   for (const auto& [node, transfer] : plan.transfers) {
     GroupState& group = groups_[GroupOf(transfer.shard)];
     const auto to = group.voters.find(transfer.to);
-    const bool fits = group.term == transfer.term && to != group.voters.end() &&
-                      IsServing(GroupOf(transfer.shard), to->first, to->second);
-    if (!fits) continue;
+    const bool is_valid = group.term == transfer.term && to != group.voters.end() &&
+                          IsServing(GroupOf(transfer.shard), to->first, to->second);
+    if (!is_valid) continue;
     group.leader = transfer.to;
     group.term = Term(group.term.value() + 1);
     ++transfer_count_;
   }
-  std::vector<UpdateReplicas> commands = std::exchange(late_, {});
+  std::vector<UpdateReplicas> commands = std::exchange(delayed_updates_, {});
   const auto is_unlucky = [&] {
     return random_.Below(100) < static_cast<uint64_t>(options_.loss_percent);
   };
   if (!plan.update.empty()) {
     if (!is_unlucky()) commands.push_back(plan.update);
-    if (is_unlucky()) late_.push_back(plan.update);
+    if (is_unlucky()) delayed_updates_.push_back(plan.update);
   }
   for (UpdateReplicas& command : commands) Apply(std::move(command));
   const ClusterView view = View();

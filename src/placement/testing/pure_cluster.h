@@ -104,7 +104,7 @@ class PureCluster {
   std::map<NodeId, Node> nodes_;
   std::map<GroupId, GroupState> groups_;
   std::vector<Pin> pins_;
-  std::vector<UpdateReplicas> late_;  // redelivered in the next step
+  std::vector<UpdateReplicas> delayed_updates_;  // redelivered in the next step
   uint64_t next_store_ = 1;
   size_t copy_count_ = 0;
   size_t transfer_count_ = 0;

@@ -23,10 +23,11 @@ std::string RecordedAddress(const Identity& identity) {
 }
 
 bool HasOnlyNewPeers(const ServeConfig& config, const Identity& identity) {
-  const std::vector<Peer>& known = identity.known_nodes();
-  return !config.peers.empty() && std::none_of(known.begin(), known.end(), [&](const Peer& peer) {
-    return std::binary_search(config.peers.begin(), config.peers.end(), peer.address);
-  });
+  const std::vector<Peer>& known_nodes = identity.known_nodes();
+  return !config.peers.empty() &&
+         std::none_of(known_nodes.begin(), known_nodes.end(), [&](const Peer& peer) {
+           return std::binary_search(config.peers.begin(), config.peers.end(), peer.address);
+         });
 }
 
 Status BecomeCopy(const std::string& name, Identity* identity) {
@@ -50,9 +51,9 @@ Status ResolveAddressChange(const ServeConfig& config, Identity* identity) {
   if (recorded.empty() || recorded == identity->address || recorded == config.moved_from) {
     return OkStatus();
   }
-  const std::vector<Peer>& known = identity->known_nodes();
-  const bool is_alone = known.size() == 1 && known.front().node == identity->node;
-  if (is_alone && config.peers.empty() && config.join.empty()) return OkStatus();
+  const std::vector<Peer>& known_nodes = identity->known_nodes();
+  const bool is_only_node = known_nodes.size() == 1 && known_nodes.front().node == identity->node;
+  if (is_only_node && config.peers.empty() && config.join.empty()) return OkStatus();
   if (config.copy_name.empty() && config.moved_from.empty() && HasOnlyNewPeers(config, *identity)) {
     const std::string peers = fmt::format("{}", fmt::join(config.peers, ","));
     return BecomeCopy(fmt::format("{:016x}", XXH3_64bits(peers.data(), peers.size())), identity);

@@ -14,7 +14,7 @@ namespace vectron::server {
 //
 // 1. With a new --copy-name, it belongs to that copy of the cluster.
 // 2. If its address is unchanged, or --moved-from names the old one, it is the same member.
-// 3. If it knows no other node and has no seeds, it can reach nobody, and starts anywhere.
+// 3. If it knows no other node and has no seeds, it has no peer to ask, and starts at any address.
 // 4. If --peers has only new addresses, it belongs to a copy that is named after that list.
 // 5. Otherwise it must not start. Returns INVALID_ARGUMENT, which explains the choices.
 Status ResolveAddressChange(const ServeConfig& config, Identity* identity);

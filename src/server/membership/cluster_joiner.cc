@@ -130,11 +130,11 @@ Status ClusterJoiner::CheckVersions(const Identity& identity) const {
   for (const auto& [address, hello] : responses_->hellos) {
     if (!hello.has_value()) continue;
     if (identity.node != NodeId() && hello->cluster_id != identity.cluster_id) continue;
-    const VersionRange& own = options_.self.versions;
-    VECTRON_RETURN_IF_ERROR(
-        CheckOverlap(fmt::format("the node at {} (vectron {})", address, hello->version),
-                     hello->versions, fmt::format("this node (vectron {})", Version()), own));
-    VECTRON_RETURN_IF_ERROR(CheckSupports("this node", own, hello->cluster_version));
+    const VersionRange& local_versions = options_.self.versions;
+    VECTRON_RETURN_IF_ERROR(CheckOverlap(
+        fmt::format("the node at {} (vectron {})", address, hello->version), hello->versions,
+        fmt::format("this node (vectron {})", Version()), local_versions));
+    VECTRON_RETURN_IF_ERROR(CheckSupports("this node", local_versions, hello->cluster_version));
   }
   return OkStatus();
 }

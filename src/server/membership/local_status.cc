@@ -93,13 +93,14 @@ cluster::ClusterStatus::Group LocalStatus::DescribeGroup(
     const UnreachableMap& unreachable) const {
   cluster::ClusterStatus::Group out;
   out.group = id;
-  const auto own = LocalGroup(id);
+  const auto local_group = LocalGroup(id);
   const auto report = std::find_if(
       own_replicas.begin(), own_replicas.end(),
-      [id](const cluster::ReplicaReport& known) { return GroupOf(known.shard) == id; });
-  if (own.ok()) out.term = own->term;
-  if (own.ok() && own->leader.has_value() && !unreachable.contains(own->leader->node)) {
-    out.leader = own->leader->node;
+      [id](const cluster::ReplicaReport& entry) { return GroupOf(entry.shard) == id; });
+  if (local_group.ok()) out.term = local_group->term;
+  if (local_group.ok() && local_group->leader.has_value() &&
+      !unreachable.contains(local_group->leader->node)) {
+    out.leader = local_group->leader->node;
   }
   size_t voters = 0;
   size_t live = 0;
@@ -107,7 +108,7 @@ cluster::ClusterStatus::Group LocalStatus::DescribeGroup(
     cluster::ClusterStatus::Replica& replica = out.replicas.emplace_back();
     replica.info = info;
     replica.live = !unreachable.contains(info.node);
-    if (info.node == self_ && own.ok()) replica.applied = own->applied;
+    if (info.node == self_ && local_group.ok()) replica.applied = local_group->applied;
     if (info.node == self_ && report != own_replicas.end()) {
       replica.point_count = report->stats.point_count;
       replica.store_bytes = report->stats.store_bytes;
@@ -122,7 +123,8 @@ cluster::ClusterStatus::Group LocalStatus::DescribeGroup(
   return out;
 }
 
-cluster::ClusterStatus LocalStatus::Describe(std::vector<cluster::ReplicaReport> own) const {
+cluster::ClusterStatus LocalStatus::Describe(
+    std::vector<cluster::ReplicaReport> local_replicas) const {
   cluster::ClusterStatus status;
   const cluster::ClusterMapPtr map = Map();
   const UnreachableMap unreachable = UnreachableNodes();
@@ -139,10 +141,10 @@ cluster::ClusterStatus LocalStatus::Describe(std::vector<cluster::ReplicaReport>
     if (found != unreachable.end()) {
       node.last_heartbeat_ms_ago = duration_cast<std::chrono::milliseconds>(found->second).count();
     }
-    if (info.node == self_) node.replicas = own;
+    if (info.node == self_) node.replicas = local_replicas;
   }
   cluster::ClusterStatus::Group& placement = status.groups.emplace_back(
-      DescribeGroup(kPlacementGroup, map->placement.replicas, own, unreachable));
+      DescribeGroup(kPlacementGroup, map->placement.replicas, local_replicas, unreachable));
   placement.epoch.conf_version = map->placement.conf_version;
   placement.replica_count = static_cast<uint32_t>(map->placement.replicas.size());
   status.placement_leader = placement.leader;
@@ -153,7 +155,7 @@ cluster::ClusterStatus LocalStatus::Describe(std::vector<cluster::ReplicaReport>
   for (const cluster::CollectionInfo* collection : collections) {
     for (const cluster::ShardInfo& shard : collection->shards) {
       cluster::ClusterStatus::Group& group = status.groups.emplace_back(
-          DescribeGroup(GroupOf(shard.id), shard.replicas, own, unreachable));
+          DescribeGroup(GroupOf(shard.id), shard.replicas, local_replicas, unreachable));
       group.collection = collection->config.name;
       group.epoch = shard.epoch;
       group.range = shard.range;

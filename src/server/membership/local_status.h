@@ -28,9 +28,9 @@ class LocalStatus {
   // each has been unreachable. Otherwise returns an empty string.
   std::string PlacementError() const;
 
-  // Returns the status in the same form as placement does. `own` describes the local replicas;
-  // remote replicas have liveness but no statistics.
-  cluster::ClusterStatus Describe(std::vector<cluster::ReplicaReport> own) const;
+  // Returns the status in the same form as placement does. `local_replicas` describes the local
+  // replicas; remote replicas have liveness but no statistics.
+  cluster::ClusterStatus Describe(std::vector<cluster::ReplicaReport> local_replicas) const;
 
  private:
   using UnreachableMap = std::map<NodeId, Duration>;  // time unreachable, by node
@@ -39,10 +39,10 @@ class LocalStatus {
   StatusOr<consensus::GroupStatus> LocalGroup(GroupId id) const;
   std::string PlacementError(const cluster::ClusterMap* map,
                              const UnreachableMap& unreachable) const;
-  cluster::ClusterStatus::Group DescribeGroup(GroupId id,
-                                              const std::vector<cluster::ShardReplica>& replicas,
-                                              const std::vector<cluster::ReplicaReport>& own,
-                                              const UnreachableMap& unreachable) const;
+  cluster::ClusterStatus::Group DescribeGroup(
+      GroupId id, const std::vector<cluster::ShardReplica>& replicas,
+      const std::vector<cluster::ReplicaReport>& local_replicas,
+      const UnreachableMap& unreachable) const;
 
   const NodeId self_;
   const Clock& clock_;

@@ -92,15 +92,15 @@ void PlacementMember::Run() {
 }
 
 void PlacementMember::ApplyMap(const cluster::ClusterMap& map) {
-  std::vector<cluster::Tombstone> destroyed_here;
+  std::vector<cluster::Tombstone> local_tombstones;
   for (const cluster::Tombstone& tombstone : map.tombstones) {
     if (tombstone.group != kPlacementGroup || tombstone.node != identity_.node) continue;
     if (tombstone.replica == identity_.placement_replica) Leave(tombstone);
-    if (identity_.placement_replica != tombstone.replica) destroyed_here.push_back(tombstone);
+    if (identity_.placement_replica != tombstone.replica) local_tombstones.push_back(tombstone);
   }
   {
     MutexLock lock(mutex_);
-    destroyed_ = std::move(destroyed_here);
+    destroyed_ = std::move(local_tombstones);
   }
   if (identity_.placement_replica != ReplicaId()) return;
   for (const cluster::ShardReplica& replica : map.placement.replicas) {

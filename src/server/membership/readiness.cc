@@ -121,10 +121,10 @@ StatusOr<std::string> ReadinessChecker::Check() {
   if (!has_quorum && !local.placement_error.empty()) return NotReady(local.placement_error);
   VECTRON_RETURN_IF_ERROR(CheckRecovered(local));
 
-  const Status serving = CheckServing(local);
+  const Status serving_status = CheckServing(local);
   const TimePoint now = environment_.clock->Now();
-  if (serving.ok()) last_served_ = now;
-  if (!last_served_.has_value() || now - *last_served_ > kProbeFailureGrace) return serving;
+  if (serving_status.ok()) last_served_ = now;
+  if (!last_served_.has_value() || now - *last_served_ > kProbeFailureGrace) return serving_status;
   was_ready_ = true;
   return Warnings(local);
 }

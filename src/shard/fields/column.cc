@@ -70,7 +70,7 @@ bool Column::AddValue(PayloadValue value, uint32_t number, GrowthGuard* guard) {
       doubles_.Insert(value.get_double().value_unsafe(), number);
     }
   } else if (!value.is_null()) {
-    others_.add(number);
+    other_values_.add(number);
     if (const std::optional<GeoPoint> location = GeoPointOf(value))
       locations_.Add(*location, number);
   }
@@ -119,8 +119,8 @@ bool Column::CanFind(const FieldCondition& condition) const {
 template <typename Predicate>
 Column::VersionSet Column::WithCount(const Predicate& predicate) const {
   VersionSet found;
-  for (const auto& [count, having] : counts_) {
-    if (predicate(count)) found |= having;
+  for (const auto& [count, versions] : counts_) {
+    if (predicate(count)) found |= versions;
   }
   return found;
 }
@@ -133,8 +133,8 @@ Column::VersionSet Column::Find(const FieldCondition& condition, const VersionSe
     return found;
   }
   if (condition.is_empty.has_value()) {
-    VersionSet filled = WithCount([](uint64_t count) { return count > 0; });
-    return *condition.is_empty ? all - filled : filled;
+    VersionSet non_empty = WithCount([](uint64_t count) { return count > 0; });
+    return *condition.is_empty ? all - non_empty : non_empty;
   }
   if (condition.is_null.has_value()) return *condition.is_null ? nulls_ : all - nulls_;
   Found found;
@@ -168,9 +168,9 @@ void Column::FindBy(const MatchValues& match, Found* found) const {
 }
 
 void Column::FindExcept(const MatchValues& match, Found* found) const {
-  for (const auto& [text, having] : strings_) {
+  for (const auto& [text, versions] : strings_) {
     if (!ChargeWork(work::kLookup)) return;
-    if (!match.HasString(text)) found->numbers |= having;
+    if (!match.HasString(text)) found->numbers |= versions;
   }
   const auto take_unlisted = [&](auto value, uint32_t number) {
     if (!match.HasInteger(static_cast<ExactNumber>(value))) found->listed.push_back(number);
@@ -182,17 +182,17 @@ void Column::FindExcept(const MatchValues& match, Found* found) const {
     if (!IsIntegral(value)) found->listed.push_back(number);
     return ChargeWork(work::kLookup);
   });
-  found->numbers |= booleans_[0] | booleans_[1] | others_;
+  found->numbers |= booleans_[0] | booleans_[1] | other_values_;
 }
 
 Column::VersionSet Column::WithStrings(const ::Roaring& strings) const {
-  std::vector<uint32_t> listed;
+  std::vector<uint32_t> version_numbers;
   for (const uint32_t index : strings) {
-    const VersionSet& having = strings_in_order_[index]->second;
-    if (!ChargeWork(work::kLookup + having.cardinality() * work::kStep)) break;
-    listed.insert(listed.end(), having.begin(), having.end());
+    const VersionSet& versions = strings_in_order_[index]->second;
+    if (!ChargeWork(work::kLookup + versions.cardinality() * work::kStep)) break;
+    version_numbers.insert(version_numbers.end(), versions.begin(), versions.end());
   }
-  return MakeVersionSet(std::move(listed));
+  return MakeVersionSet(std::move(version_numbers));
 }
 
 void Column::FindBy(const MatchText& match, Found* found) const {

@@ -106,7 +106,7 @@ class Column {
   OrderedValues<int64_t> times_;  // Datetime strings, in microseconds.
   GeoColumn locations_;
   VersionSet booleans_[2];
-  VersionSet others_;                             // Versions with objects or nested arrays.
+  VersionSet other_values_;                       // Versions with objects or nested arrays.
   VersionSet nulls_;                              // Versions for which HasNull is true.
   absl::btree_map<uint64_t, VersionSet> counts_;  // Keyed by CountOf.
 };

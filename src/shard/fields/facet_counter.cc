@@ -17,49 +17,49 @@ bool FacetCounter::IsBefore(const Counted& a, const Counted& b) {
   return a.second != b.second ? a.second > b.second : a.first < b.first;
 }
 
-size_t FacetCounter::BytesOf(const Counted& counted) {
-  const auto* const text = std::get_if<std::string>(&counted.first);
+size_t FacetCounter::BytesOf(const Counted& value_count) {
+  const auto* const text = std::get_if<std::string>(&value_count.first);
   return sizeof(Counted) + (text == nullptr ? 0 : text->size());
 }
 
 template <typename Value>
 Status FacetCounter::Add(const Value& value, uint64_t count) {
   if (count == 0) return OkStatus();
-  const bool is_full = limit_ != 0 && kept_.size() == limit_;
+  const bool is_full = limit_ != 0 && top_counts_.size() == limit_;
   // Most values are less frequent than those kept, so avoid copying them.
-  if (is_full && count < kept_.front().second) return OkStatus();
-  Counted counted(AggregationValue(value), count);
+  if (is_full && count < top_counts_.front().second) return OkStatus();
+  Counted value_count(AggregationValue(value), count);
   if (is_full) {
-    if (!IsBefore(counted, kept_.front())) return OkStatus();
-    std::pop_heap(kept_.begin(), kept_.end(), IsBefore);
-    bytes_ -= BytesOf(kept_.back());
-    kept_.pop_back();
+    if (!IsBefore(value_count, top_counts_.front())) return OkStatus();
+    std::pop_heap(top_counts_.begin(), top_counts_.end(), IsBefore);
+    bytes_ -= BytesOf(top_counts_.back());
+    top_counts_.pop_back();
   }
-  bytes_ += BytesOf(counted);
+  bytes_ += BytesOf(value_count);
   if (bytes_ > bytes_max_) {
     return MakeError(Reason::kResponseTooLarge,
                      fmt::format("the field has too many distinct values: their counts exceed {} "
                                  "bytes; use a filter to count fewer points",
                                  bytes_max_));
   }
-  kept_.push_back(std::move(counted));
-  if (limit_ != 0) std::push_heap(kept_.begin(), kept_.end(), IsBefore);
+  top_counts_.push_back(std::move(value_count));
+  if (limit_ != 0) std::push_heap(top_counts_.begin(), top_counts_.end(), IsBefore);
   return OkStatus();
 }
 
 Status FacetCounter::CountStrings(const Column& column, const Column::VersionSet& selected) {
-  for (const auto& [text, having] : column.strings()) {
+  for (const auto& [text, versions] : column.strings()) {
     if (!ChargeWork(work::kLookup)) return CheckBudget();
     const auto uuid = merges_uuids_ ? CanonicalUuidValue(text) : std::nullopt;
     if (uuid.has_value() && column.uuid_variants().contains(*uuid)) continue;  // counted below
-    VECTRON_RETURN_IF_ERROR(Add(text, having.and_cardinality(selected)));
+    VECTRON_RETURN_IF_ERROR(Add(text, versions.and_cardinality(selected)));
   }
   if (!merges_uuids_) return OkStatus();
-  for (auto [uuid, having] : column.uuid_variants()) {
+  for (auto [uuid, versions] : column.uuid_variants()) {
     if (!ChargeWork(work::kLookup)) return CheckBudget();
     const auto canonical = column.strings().find(uuid);
-    if (canonical != column.strings().end()) having |= canonical->second;
-    VECTRON_RETURN_IF_ERROR(Add(uuid, having.and_cardinality(selected)));
+    if (canonical != column.strings().end()) versions |= canonical->second;
+    VECTRON_RETURN_IF_ERROR(Add(uuid, versions.and_cardinality(selected)));
   }
   return OkStatus();
 }
@@ -86,15 +86,15 @@ Status FacetCounter::Count(const Column& column, const Column::VersionSet& selec
   VECTRON_RETURN_IF_ERROR(CountIntegers(column.integers(), selected));
   VECTRON_RETURN_IF_ERROR(CountIntegers(column.large_integers(), selected));
   for (const bool truth : {false, true}) {
-    const Column::VersionSet& having = column.having(truth);
-    VECTRON_RETURN_IF_ERROR(Add(truth, having.and_cardinality(selected)));
+    const Column::VersionSet& versions = column.having(truth);
+    VECTRON_RETURN_IF_ERROR(Add(truth, versions.and_cardinality(selected)));
   }
   return OkStatus();
 }
 
 std::vector<FacetCounter::Counted> FacetCounter::Take() {
-  std::sort(kept_.begin(), kept_.end(), IsBefore);
-  return std::move(kept_);
+  std::sort(top_counts_.begin(), top_counts_.end(), IsBefore);
+  return std::move(top_counts_);
 }
 
 }  // namespace vectron::shard

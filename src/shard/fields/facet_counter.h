@@ -32,7 +32,7 @@ class FacetCounter {
 
  private:
   static bool IsBefore(const Counted& a, const Counted& b);
-  static size_t BytesOf(const Counted& counted);
+  static size_t BytesOf(const Counted& value_count);
 
   template <typename Value>
   Status Add(const Value& value, uint64_t count);
@@ -44,7 +44,7 @@ class FacetCounter {
   const bool merges_uuids_;
   const size_t bytes_max_;
   size_t bytes_ = 0;
-  std::vector<Counted> kept_;  // With a limit, a heap with the least frequent value on top.
+  std::vector<Counted> top_counts_;  // With a limit, a heap with the least frequent value on top.
 };
 
 }  // namespace vectron::shard

@@ -10,18 +10,18 @@ namespace vectron::shard {
 class FairSharedMutex {
  public:
   void lock() {
-    const std::lock_guard turn(turn_);
+    const std::lock_guard queue_lock(queue_mutex_);
     mutex_.lock();
   }
   void unlock() { mutex_.unlock(); }
   void lock_shared() {
-    const std::lock_guard turn(turn_);
+    const std::lock_guard queue_lock(queue_mutex_);
     mutex_.lock_shared();
   }
   void unlock_shared() { mutex_.unlock_shared(); }
 
  private:
-  std::mutex turn_;  // Held while acquiring mutex_, so that later arrivals queue up.
+  std::mutex queue_mutex_;  // Held while acquiring mutex_, so that later arrivals queue up.
   std::shared_mutex mutex_;
 };
 

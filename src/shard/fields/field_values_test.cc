@@ -77,17 +77,17 @@ class FieldValuesTest : public ShardFixture {
 
   std::vector<std::pair<AggregationValue, uint64_t>> CountByPayloads(
       const std::string& filter) const {
-    std::map<AggregationValue, std::set<PointId>> having;
+    std::map<AggregationValue, std::set<PointId>> ids_by_value;
     ForEachValue(filter, [&](const PointId& id, PayloadValue value) {
       std::string_view text;
       int64_t integer = 0;
       bool boolean = false;
-      if (value.get(text) == simdjson::SUCCESS) having[std::string(text)].insert(id);
-      if (value.get(integer) == simdjson::SUCCESS) having[integer].insert(id);
-      if (value.get(boolean) == simdjson::SUCCESS) having[boolean].insert(id);
+      if (value.get(text) == simdjson::SUCCESS) ids_by_value[std::string(text)].insert(id);
+      if (value.get(integer) == simdjson::SUCCESS) ids_by_value[integer].insert(id);
+      if (value.get(boolean) == simdjson::SUCCESS) ids_by_value[boolean].insert(id);
     });
     std::vector<std::pair<AggregationValue, uint64_t>> counts;
-    for (const auto& [value, ids] : having) counts.emplace_back(value, ids.size());
+    for (const auto& [value, ids] : ids_by_value) counts.emplace_back(value, ids.size());
     std::stable_sort(counts.begin(), counts.end(),
                      [](const auto& a, const auto& b) { return a.second > b.second; });
     return counts;
@@ -134,9 +134,9 @@ TEST_F(FieldValuesTest, FacetCountsMatchPayloadsUnderWrites) {
       ASSERT_EQ(all->counts, expected) << filter;
       ASSERT_EQ(all->point_count, *shard_->Count(JsonFilter(filter)));
       expected.resize(std::min<size_t>(expected.size(), 3));
-      const auto some = shard_->Aggregate(
+      const auto filtered = shard_->Aggregate(
           {.spec = FieldAggregation{*PayloadPath::Parse("x"), 3}, .filter = JsonFilter(filter)});
-      ASSERT_EQ(some->counts, expected) << filter;
+      ASSERT_EQ(filtered->counts, expected) << filter;
     }
   }
 }
@@ -205,9 +205,9 @@ TEST_F(FieldValuesTest, SamplesAreRandomAndRepeatable) {
     const auto page = shard_->Scroll(query, {});
     ASSERT_TRUE(page.ok()) << page.status();
     ASSERT_EQ(page->records.size(), 10u);
-    const auto again = shard_->Scroll(query, {});
+    const auto repeated = shard_->Scroll(query, {});
     for (size_t i = 0; i < 10; ++i) {
-      EXPECT_EQ(again->records[i].id, page->records[i].id);
+      EXPECT_EQ(repeated->records[i].id, page->records[i].id);
       ++seen[page->records[i].id];
     }
   }

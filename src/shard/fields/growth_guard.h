@@ -24,9 +24,9 @@ class GrowthGuard {
     if (!ChargeWork(work::kLookup)) return false;
     unmeasured_bytes_ += bytes;
     if (memory_ == nullptr || unmeasured_bytes_ < kBytesPerMeasurement) return true;
-    const uint64_t needed = std::exchange(unmeasured_bytes_, 0);
-    if (is_declared_) return memory_->Fits(needed);
-    return memory_->UsedBytes() + needed < memory_->full_bytes() / 8 * 7;
+    const uint64_t required_bytes = std::exchange(unmeasured_bytes_, 0);
+    if (is_declared_) return memory_->Fits(required_bytes);
+    return memory_->UsedBytes() + required_bytes < memory_->full_bytes() / 8 * 7;
   }
 
  private:

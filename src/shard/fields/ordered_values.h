@@ -76,14 +76,14 @@ class OrderedValues {
   }
   // Returns the first block whose last entry is not less than `entry`.
   size_t BlockOf(const Entry& entry) const {
-    return static_cast<size_t>(std::lower_bound(lasts_.begin(), lasts_.end(), entry) -
-                               lasts_.begin());
+    return static_cast<size_t>(std::lower_bound(last_entries_.begin(), last_entries_.end(), entry) -
+                               last_entries_.begin());
   }
   // Splits the sorted block `at` after its first `count` entries.
   void Split(size_t at, size_t count);
 
   std::vector<std::unique_ptr<Block>> blocks_;
-  std::vector<Entry> lasts_;  // The greatest entry of each block.
+  std::vector<Entry> last_entries_;  // The greatest entry of each block.
   size_t size_ = 0;
 };
 
@@ -92,10 +92,10 @@ OrderedValues<Value>::Block::Block(std::span<const Entry> sorted)
     : sorted_count(sorted.size()), least(sorted.front().value) {
   entries.reserve(kBlockMax + 1);  // avoids doubling the capacity
   entries.assign(sorted.begin(), sorted.end());
-  std::vector<uint32_t> listed;
-  listed.reserve(sorted.size());
-  for (const Entry& entry : sorted) listed.push_back(entry.number);
-  numbers = MakeVersionSet(std::move(listed));
+  std::vector<uint32_t> version_numbers;
+  version_numbers.reserve(sorted.size());
+  for (const Entry& entry : sorted) version_numbers.push_back(entry.number);
+  numbers = MakeVersionSet(std::move(version_numbers));
 }
 
 template <typename Value>
@@ -120,12 +120,12 @@ void OrderedValues<Value>::Insert(Value value, uint32_t number) {
   const Entry entry{value, number};
   if (blocks_.empty()) {
     blocks_.push_back(std::make_unique<Block>(std::span(&entry, 1)));
-    lasts_.push_back(entry);
+    last_entries_.push_back(entry);
     size_ = 1;
     return;
   }
-  const bool is_last = lasts_.back() < entry;
-  if (is_last) lasts_.back() = entry;
+  const bool is_last = last_entries_.back() < entry;
+  if (is_last) last_entries_.back() = entry;
   const size_t at = is_last ? blocks_.size() - 1 : BlockOf(entry);
   Block& block = *blocks_[at];
   if (!block.numbers.addChecked(number) && block.Has(entry)) return;
@@ -141,12 +141,12 @@ void OrderedValues<Value>::Insert(Value value, uint32_t number) {
 
 template <typename Value>
 void OrderedValues<Value>::Split(size_t at, size_t count) {
-  const std::unique_ptr<Block> whole = std::move(blocks_[at]);
-  const std::span<const Entry> entries(whole->entries);
+  const std::unique_ptr<Block> full_block = std::move(blocks_[at]);
+  const std::span<const Entry> entries(full_block->entries);
   const auto place = static_cast<std::ptrdiff_t>(at);
   blocks_[at] = std::make_unique<Block>(entries.subspan(count));
   blocks_.insert(blocks_.begin() + place, std::make_unique<Block>(entries.first(count)));
-  lasts_.insert(lasts_.begin() + place, entries[count - 1]);
+  last_entries_.insert(last_entries_.begin() + place, entries[count - 1]);
 }
 
 template <typename Value>
@@ -182,21 +182,21 @@ template <typename Passes, typename ShouldContinue>
 void OrderedValues<Value>::AddRange(Value low, Value high, const Passes& passes,
                                     const ShouldContinue& should_continue,
                                     VersionSet* found) const {
-  std::vector<uint32_t> listed;
-  std::vector<const VersionSet*> whole{found};
+  std::vector<uint32_t> version_numbers;
+  std::vector<const VersionSet*> sets{found};
   for (size_t at = BlockOf({low, 0}); at < blocks_.size() && should_continue(); ++at) {
     const Block& block = *blocks_[at];
     if (block.least > high) break;
-    if (passes(block.least) && passes(Value{lasts_[at].value})) {
-      whole.push_back(&block.numbers);
+    if (passes(block.least) && passes(Value{last_entries_[at].value})) {
+      sets.push_back(&block.numbers);
       continue;
     }
     for (const Entry& entry : block.entries) {
-      if (passes(Value{entry.value})) listed.push_back(entry.number);
+      if (passes(Value{entry.value})) version_numbers.push_back(entry.number);
     }
   }
-  if (whole.size() > 1) *found = VersionSet::fastunion(whole.size(), whole.data());
-  found->addMany(listed.size(), listed.data());
+  if (sets.size() > 1) *found = VersionSet::fastunion(sets.size(), sets.data());
+  found->addMany(version_numbers.size(), version_numbers.data());
 }
 
 }  // namespace vectron::shard

@@ -15,16 +15,16 @@ void ExpectSame(const OrderedValues<int64_t>& values, const std::set<ValueAndRow
                 int64_t low, int64_t high) {
   ASSERT_EQ(values.size(), model.size());
   std::vector<ValueAndRow> seen;
-  const auto see = [&](int64_t value, uint32_t number) {
+  const auto visit = [&](int64_t value, uint32_t number) {
     seen.emplace_back(value, number);
     return true;
   };
   const auto first = model.lower_bound({low, 0});
   const auto end = model.lower_bound({high + 1, 0});
-  values.Ascend(low, see);
+  values.Ascend(low, visit);
   EXPECT_TRUE(std::equal(seen.begin(), seen.end(), first, model.end()));
   seen.clear();
-  values.Descend(high, see);
+  values.Descend(high, visit);
   EXPECT_TRUE(std::equal(seen.rbegin(), seen.rend(), model.begin(), end));
 
   ::Roaring expected;

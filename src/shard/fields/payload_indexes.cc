@@ -129,7 +129,7 @@ uint32_t PayloadIndexes::LatestOf(const PointId& id) const {
 uint32_t PayloadIndexes::NewVersion(const PointId& id) {
   const auto number = static_cast<uint32_t>(ids_.size());
   ids_.push_back(id);
-  const uint32_t before = before_.emplace_back(LatestOf(id));
+  const uint32_t before = previous_version_.emplace_back(LatestOf(id));
   if (before == 0) {
     latest_.Insert(IdTable::HashOf(id), number);
   } else {
@@ -142,7 +142,7 @@ uint32_t PayloadIndexes::NewVersion(const PointId& id) {
 
 uint32_t PayloadIndexes::VersionAt(const PointId& id, const ReadView& view) const {
   uint32_t number = LatestOf(id);
-  while (number >= view.end) number = before_[number];
+  while (number >= view.end) number = previous_version_[number];
   return number;
 }
 
@@ -160,13 +160,13 @@ Status PayloadIndexes::AssignInitialVersions(const PointIndex& index) {
     }
   }
   slots_of_.assign(slots_.size(), std::vector<index::Slot>(ids_.size(), index::kNoSlot));
-  having_.resize(slots_.size());
+  versions_with_vector_.resize(slots_.size());
   index.ForEachLive([this](size_t vector, index::Slot slot, const PointId& id) {
     const uint32_t number = LatestOf(id);
     if (number == 0) return;
     slots_[vector][slot].store(number, std::memory_order_release);
     slots_of_[vector][number] = slot;
-    having_[vector].add(number);
+    versions_with_vector_[vector].add(number);
   });
   return OkStatus();
 }
@@ -330,17 +330,17 @@ void PayloadIndexes::OnSlot(size_t vector, index::Slot slot) {
   (void)slots_[vector].Reserve(uint64_t{slot} + 2);
   const std::unique_lock lock(mutex_);
   slots_of_[vector][put_number_] = slot;
-  having_[vector].add(put_number_);
+  versions_with_vector_[vector].add(put_number_);
 }
 
 bool PayloadIndexes::IsStale() const {
   const std::shared_lock lock(mutex_);
-  const size_t twice = 2 * visible_.cardinality() + 1;
-  if (ids_.size() <= twice) return false;
+  const size_t size_threshold = 2 * visible_.cardinality() + 1;
+  if (ids_.size() <= size_threshold) return false;
   size_t bytes = 0;
   for (const auto& [path, column] : columns_) bytes += column.column.value_bytes();
-  const size_t beyond = ids_.size() - twice;
-  return beyond > kObsoleteVersionsMin || beyond * (bytes / ids_.size()) > kObsoleteBytesMin;
+  const size_t excess = ids_.size() - size_threshold;
+  return excess > kObsoleteVersionsMin || excess * (bytes / ids_.size()) > kObsoleteBytesMin;
 }
 
 PayloadIndexes::ReadViewPtr PayloadIndexes::PublishView(LogIndex applied) {
@@ -444,71 +444,73 @@ StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Select(const Filter& filter
   return selected;
 }
 
-StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Filter& filter, VersionSet among,
+StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Filter& filter,
+                                                          VersionSet candidates,
                                                           const ReadView& view) const {
   // Evaluate indexed conditions first, so that the others read fewer payloads.
   std::vector<const Condition*> rest;
   for (const Condition& condition : filter.must) {
-    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(candidates)));
     if (const std::optional<VersionSet> found = FindInColumns(condition, view)) {
-      among &= *found;
+      candidates &= *found;
     } else {
       rest.push_back(&condition);
     }
   }
   for (const Condition* condition : rest) {
-    VECTRON_ASSIGN_OR_RETURN(among, Find(*condition, among, view));
+    VECTRON_ASSIGN_OR_RETURN(candidates, Find(*condition, candidates, view));
   }
   for (const Condition& condition : filter.must_not) {
-    VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, among, view));
-    among -= found;
+    VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, candidates, view));
+    candidates -= found;
   }
   if (!filter.should.empty()) {
     VersionSet any;
     for (const Condition& condition : filter.should) {
-      VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, among, view));
+      VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, candidates, view));
       any |= found;
     }
-    among &= any;
+    candidates &= any;
   }
-  if (filter.min_should_count == 0) return among;
+  if (filter.min_should_count == 0) return candidates;
   MemoryCharge memory;
   // at_least[i] holds the versions that match more than i of the conditions.
   std::vector<VersionSet> at_least(
       std::min<uint64_t>(filter.min_should_count, filter.min_should.size() + 1));
   for (const Condition& condition : filter.min_should) {
-    VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, among, view));
+    VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, candidates, view));
     for (size_t i = at_least.size(); i-- > 1;) {
       if (at_least[i - 1].isEmpty()) continue;
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(found)));
       if (at_least[i].isEmpty() && at_least[i - 1].intersect(found))
-        VECTRON_RETURN_IF_ERROR(memory.Add(among.getSizeInBytes()));
+        VECTRON_RETURN_IF_ERROR(memory.Add(candidates.getSizeInBytes()));
       at_least[i] |= at_least[i - 1] & found;
     }
     at_least[0] |= found;
   }
-  return among & at_least.back();
+  return candidates & at_least.back();
 }
 
 StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Condition& condition,
-                                                          const VersionSet& among,
+                                                          const VersionSet& candidates,
                                                           const ReadView& view) const {
-  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(candidates)));
   if (const auto* filter = std::get_if<Filter>(&condition.body)) {
-    return Find(*filter, among, view);
+    return Find(*filter, candidates, view);
   }
   if (const auto* slice = std::get_if<Slice>(&condition.body)) {
-    return FindSlice(*slice, among);
+    return FindSlice(*slice, candidates);
   }
-  if (const std::optional<VersionSet> found = FindInColumns(condition, view)) return among & *found;
-  VersionSet possible = among;
+  if (const std::optional<VersionSet> found = FindInColumns(condition, view))
+    return candidates & *found;
+  VersionSet narrowed = candidates;
   if (const auto* nested = std::get_if<Nested>(&condition.body)) {
     for (const Condition& implied : ImpliedBy(*nested)) {
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(among)));
-      if (const std::optional<VersionSet> found = FindInColumns(implied, view)) possible &= *found;
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(candidates)));
+      if (const std::optional<VersionSet> found = FindInColumns(implied, view)) narrowed &= *found;
     }
   }
-  return FindInPayloads(condition, possible, view);
+  return FindInPayloads(condition, narrowed, view);
 }
 
 std::optional<PayloadIndexes::VersionSet> PayloadIndexes::FindInColumns(
@@ -529,7 +531,7 @@ std::optional<PayloadIndexes::VersionSet> PayloadIndexes::FindInColumns(
   }
   if (const auto* vector = std::get_if<HasVector>(&condition.body)) {
     const StatusOr<size_t> number = store_.schema().Require(vector->name);
-    return number.ok() ? having_[*number] : VersionSet();
+    return number.ok() ? versions_with_vector_[*number] : VersionSet();
   }
   if (const auto* set = std::get_if<HasIdSet>(&condition.body)) {
     return *view.id_sets.at(set->name);
@@ -538,27 +540,28 @@ std::optional<PayloadIndexes::VersionSet> PayloadIndexes::FindInColumns(
 }
 
 StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::FindInPayloads(const Condition& condition,
-                                                                    const VersionSet& among,
+                                                                    const VersionSet& candidates,
                                                                     const ReadView& view) const {
   Filter filter;
   filter.must.push_back(condition);
   const Schema& schema = store_.schema();
   VersionSet found;
-  VECTRON_RETURN_IF_ERROR(ForEachRecord(
-      among, view, [&](uint32_t number, const PointId& id, const RecordView& record) -> Status {
-        VECTRON_ASSIGN_OR_RETURN(const bool matches,
-                                 Matches(filter, SubjectOf(id, record, schema)));
-        if (matches) found.add(number);
-        return OkStatus();
-      }));
+  VECTRON_RETURN_IF_ERROR(
+      ForEachRecord(candidates, view,
+                    [&](uint32_t number, const PointId& id, const RecordView& record) -> Status {
+                      VECTRON_ASSIGN_OR_RETURN(const bool matches,
+                                               Matches(filter, SubjectOf(id, record, schema)));
+                      if (matches) found.add(number);
+                      return OkStatus();
+                    }));
   return found;
 }
 
 StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::FindSlice(const Slice& slice,
-                                                               const VersionSet& among) const {
+                                                               const VersionSet& candidates) const {
   std::vector<uint32_t> found;
   const std::shared_lock lock(mutex_);
-  for (const uint32_t number : among) {
+  for (const uint32_t number : candidates) {
     if (!ChargeWork(work::kLookup)) break;
     if (slice.Has(ids_[number])) found.push_back(number);
   }
@@ -615,15 +618,16 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::InOrder(
       return x != y ? (x < y) != order.is_descending : ids_[a.number] < ids_[b.number];
     };
     const auto merge = [&](const auto& values) -> Status {
-      std::vector<Entry> more;
-      VECTRON_RETURN_IF_ERROR(TakeFirst(values, order, selected, count_max, &more));
-      const auto end = more.begin() + static_cast<ptrdiff_t>(std::min(more.size(), count_max));
-      VECTRON_RETURN_IF_ERROR(
-          memory.Add(std::min(more.size(), count_max) * (sizeof(Entry) + sizeof(OrderedPoint))));
-      if (!ChargedSort(&more, is_before, count_max)) return CheckBudget();
-      const std::vector<Entry> earlier = std::exchange(entries, {});
-      std::set_union(earlier.begin(), earlier.end(), more.begin(), end, std::back_inserter(entries),
-                     is_before);
+      std::vector<Entry> new_entries;
+      VECTRON_RETURN_IF_ERROR(TakeFirst(values, order, selected, count_max, &new_entries));
+      const auto end =
+          new_entries.begin() + static_cast<ptrdiff_t>(std::min(new_entries.size(), count_max));
+      VECTRON_RETURN_IF_ERROR(memory.Add(std::min(new_entries.size(), count_max) *
+                                         (sizeof(Entry) + sizeof(OrderedPoint))));
+      if (!ChargedSort(&new_entries, is_before, count_max)) return CheckBudget();
+      const std::vector<Entry> previous_entries = std::exchange(entries, {});
+      std::set_union(previous_entries.begin(), previous_entries.end(), new_entries.begin(), end,
+                     std::back_inserter(entries), is_before);
       return OkStatus();
     };
     // Doubles first: 2.0 is also among the integers, and the union keeps the earlier entry.

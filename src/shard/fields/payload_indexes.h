@@ -94,7 +94,7 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   uint32_t VersionsEnd() const { return static_cast<uint32_t>(ids_.size()); }
   const PointId& IdOf(uint32_t version) const { return ids_[version]; }
   // Returns the previous version of the same point, or 0 if there is none.
-  uint32_t VersionBefore(uint32_t version) const { return before_[version]; }
+  uint32_t VersionBefore(uint32_t version) const { return previous_version_[version]; }
   // Returns the point's latest version, even if that is a delete, or 0 if the id is unknown.
   uint32_t LatestOf(const PointId& id) const;
 
@@ -195,15 +195,16 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   Status WithColumn(const PayloadPath& path, const VersionSet& selected, const ReadView& view,
                     Use&& use) const;
 
-  // Returns the versions in `among` that match.
-  StatusOr<VersionSet> Find(const Filter& filter, VersionSet among, const ReadView& view) const;
-  StatusOr<VersionSet> Find(const Condition& condition, const VersionSet& among,
+  // Returns the versions in `candidates` that match.
+  StatusOr<VersionSet> Find(const Filter& filter, VersionSet candidates,
+                            const ReadView& view) const;
+  StatusOr<VersionSet> Find(const Condition& condition, const VersionSet& candidates,
                             const ReadView& view) const;
   // Evaluates the condition using only the indexes. Returns nullopt if they are insufficient.
   std::optional<VersionSet> FindInColumns(const Condition& condition, const ReadView& view) const;
-  StatusOr<VersionSet> FindSlice(const Slice& slice, const VersionSet& among) const;
+  StatusOr<VersionSet> FindSlice(const Slice& slice, const VersionSet& candidates) const;
   // Evaluates the condition by reading each payload.
-  StatusOr<VersionSet> FindInPayloads(const Condition& condition, const VersionSet& among,
+  StatusOr<VersionSet> FindInPayloads(const Condition& condition, const VersionSet& candidates,
                                       const ReadView& view) const;
 
   const Store& store_;
@@ -216,11 +217,12 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   StringSet declared_;
   StringMap<TimePoint> oversized_;  // Path -> earliest time to retry building its column.
   mutable std::atomic<uint64_t> scanned_count_{0};
-  std::vector<VersionSet> having_;  // Per vector number, the versions that have that vector.
+  std::vector<VersionSet>
+      versions_with_vector_;  // Per vector number, the versions that have that vector.
   IdTable latest_;  // Id -> latest version, stored as the slot. Deletes have versions too.
   // Indexed by version number, from 1: the point's id and its previous version (0 if none).
   std::deque<PointId> ids_{PointId()};
-  std::vector<uint32_t> before_{0};
+  std::vector<uint32_t> previous_version_{0};
   VersionSet visible_;
 
   // [vector][slot] -> version, or 0 if not yet assigned. Modified by the writer and read without a

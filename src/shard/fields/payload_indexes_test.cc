@@ -277,19 +277,19 @@ TEST_F(FilteredShardTest, ColumnsAreBuiltDuringConcurrentWrites) {
 
 TEST_F(FilteredShardTest, DeclaredIndexIgnoresColumnLimitAndIsFreedOnDrop) {
   for (uint64_t id = 0; id < 10; ++id) ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random_)}).ok());
-  const auto over = [](const std::string& field) {
+  const auto filter_on = [](const std::string& field) {
     return FilterOverIndexes({{field, PayloadIndex{.type = PayloadType::kKeyword}}});
   };
   const auto prepare = [&](const FilterRef& filter) {
     while (!shard_->HasPayloadIndexes(filter)) shard_->SyncPayloadIndexes(filter);
   };
-  EXPECT_EQ(shard_->CountUnindexedPayloads(over("x")), 10u);
-  prepare(over("x"));
-  EXPECT_EQ(shard_->CountUnindexedPayloads(over("x")), 0u);
+  EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 10u);
+  prepare(filter_on("x"));
+  EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 0u);
   prepare({});
-  EXPECT_EQ(shard_->CountUnindexedPayloads(over("x")), 10u);
-  for (int i = 0; i < 70; ++i) ASSERT_TRUE(shard_->Count(over(fmt::format("f{}", i))).ok());
-  prepare(over("x"));
+  EXPECT_EQ(shard_->CountUnindexedPayloads(filter_on("x")), 10u);
+  for (int i = 0; i < 70; ++i) ASSERT_TRUE(shard_->Count(filter_on(fmt::format("f{}", i))).ok());
+  prepare(filter_on("x"));
   // Missing text postings are reported only if the field can have a column.
   EXPECT_EQ(shard_->CountUnindexedPayloads(
                 FilterOverIndexes({{"x", PayloadIndex{.type = PayloadType::kText}}})),

@@ -12,15 +12,15 @@ bool TextPostings::Add(std::string_view string, GrowthGuard* guard) {
   bool fits = ChargeWork(string.size() * work::kTokenizedByte);
   analyzer_->ForEachToken(string, TextAnalyzer::Role::kStored, [&](std::string_view token) {
     if (!fits) return;
-    if (const auto it = having_.find(token); it != having_.end()) {
+    if (const auto it = postings_.find(token); it != postings_.end()) {
       fits = guard->Admit(sizeof(number));
       return it->second.add(number);
     }
     // Abseil's tables double at a load of 7/8.
-    const size_t capacity = having_.capacity();
-    const size_t new_slots = having_.size() >= capacity - capacity / 8 ? 2 * capacity : 0;
-    fits = guard->Admit(kBytesPerToken + token.size() + new_slots * sizeof(*having_.begin()));
-    if (fits) having_[std::string(token)].add(number);
+    const size_t capacity = postings_.capacity();
+    const size_t new_slots = postings_.size() >= capacity - capacity / 8 ? 2 * capacity : 0;
+    fits = guard->Admit(kBytesPerToken + token.size() + new_slots * sizeof(*postings_.begin()));
+    if (fits) postings_[std::string(token)].add(number);
   });
   return fits;
 }
@@ -29,8 +29,8 @@ bool TextPostings::Add(std::string_view string, GrowthGuard* guard) {
   const bool is_any = match.kind == MatchText::Kind::kAny;
   ::Roaring found;
   for (size_t i = 0; i < match.tokens.size(); ++i) {
-    const auto it = having_.find(match.tokens[i]);
-    if (it == having_.end()) {
+    const auto it = postings_.find(match.tokens[i]);
+    if (it == postings_.end()) {
       if (is_any) continue;
       return {};
     }
@@ -45,8 +45,8 @@ bool TextPostings::Add(std::string_view string, GrowthGuard* guard) {
 }
 
 ::Roaring TextPostings::FindToken(std::string_view token) const {
-  const auto it = having_.find(token);
-  return it == having_.end() ? ::Roaring() : it->second;
+  const auto it = postings_.find(token);
+  return it == postings_.end() ? ::Roaring() : it->second;
 }
 
 }  // namespace vectron::shard

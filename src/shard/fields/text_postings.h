@@ -40,7 +40,7 @@ class TextPostings {
  private:
   std::shared_ptr<const TextAnalyzer> analyzer_;
   uint32_t string_count_ = 0;
-  StringMap<::Roaring> having_;  // Token -> string numbers.
+  StringMap<::Roaring> postings_;  // Token -> string numbers.
 };
 
 }  // namespace vectron::shard

@@ -77,10 +77,10 @@ class Stage {
 
   // Returns the number of ids changed. On an application error, sets `rejection` and stages
   // nothing.
-  StatusOr<uint64_t> Run(ChangeIdSet* given, Status* rejection) {
-    std::sort(given->ids.begin(), given->ids.end());
-    given->ids.erase(std::unique(given->ids.begin(), given->ids.end()), given->ids.end());
-    const ChangeIdSet& change = *given;
+  StatusOr<uint64_t> Run(ChangeIdSet* request, Status* rejection) {
+    std::sort(request->ids.begin(), request->ids.end());
+    request->ids.erase(std::unique(request->ids.begin(), request->ids.end()), request->ids.end());
+    const ChangeIdSet& change = *request;
     VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> before, reader_.Find(change.name));
     switch (change.kind) {
       case ChangeIdSet::Kind::kReplace:
@@ -154,26 +154,26 @@ class Stage {
   }
 
   StatusOr<uint64_t> Alter(const ChangeIdSet& change, const IdSetInfo& before, Status* rejection) {
-    const bool adds = change.kind == ChangeIdSet::Kind::kAdd;
+    const bool is_add = change.kind == ChangeIdSet::Kind::kAdd;
     std::vector<std::string> keys;  // Keys of the ids that change.
     for (size_t first = 0; first < change.ids.size(); first += kIdsPerRead) {
-      std::vector<std::string> some;
+      std::vector<std::string> batch;
       const size_t end = std::min(first + kIdsPerRead, change.ids.size());
-      for (size_t i = first; i < end; ++i) some.push_back(IdKey(before.generation, change.ids[i]));
-      const std::vector<std::string_view> views(some.begin(), some.end());
-      std::vector<storage::PinnedValue> values(some.size());
+      for (size_t i = first; i < end; ++i) batch.push_back(IdKey(before.generation, change.ids[i]));
+      const std::vector<std::string_view> views(batch.begin(), batch.end());
+      std::vector<storage::PinnedValue> values(batch.size());
       VECTRON_ASSIGN_OR_RETURN(const std::vector<bool> found,
                                database_.MultiGet(kFamily, views, values));
-      for (size_t i = 0; i < some.size(); ++i) {
-        if (found[i] != adds) keys.push_back(std::move(some[i]));
+      for (size_t i = 0; i < batch.size(); ++i) {
+        if (found[i] != is_add) keys.push_back(std::move(batch[i]));
       }
     }
-    if (adds) *rejection = CheckCount(before.count + keys.size());
+    if (is_add) *rejection = CheckCount(before.count + keys.size());
     if (!rejection->ok() || keys.empty()) return 0;
     IdSetInfo after = before;
     after.revision = index_.value();
     after.taken_from.clear();
-    for (const std::string& key : keys) adds ? PutId(key, &after) : DeleteId(key, &after);
+    for (const std::string& key : keys) is_add ? PutId(key, &after) : DeleteId(key, &after);
     SetInfo(change.name, before, after);
     return keys.size();
   }

@@ -13,8 +13,8 @@ namespace {
 
 using Kind = ChangeIdSet::Kind;
 
-FilterRef InSet(std::string_view how, std::string_view name) {
-  return JsonFilter(fmt::format(R"({{"{}":[{{"has_id_set":"{}"}}]}})", how, name));
+FilterRef InSet(std::string_view clause, std::string_view name) {
+  return JsonFilter(fmt::format(R"({{"{}":[{{"has_id_set":"{}"}}]}})", clause, name));
 }
 
 std::vector<PointId> Numbers(uint64_t first, uint64_t last) {
@@ -83,18 +83,18 @@ TEST_F(IdSetTest, FilterReflectsSetAndPointChanges) {
 
 TEST_F(IdSetTest, MissingSetIsAnError) {
   PutPoints(1, 5);
-  for (const char* how : {"must", "must_not", "should"}) {
-    const FilterRef filter = InSet(how, "nobody");
+  for (const char* clause : {"must", "must_not", "should"}) {
+    const FilterRef filter = InSet(clause, "nobody");
     const SearchQuery query{.vector = std::vector<float>(8, 1), .filter = filter};
-    EXPECT_TRUE(IsIdSetNotFound(shard_->Search(query, {}).status())) << how;
-    EXPECT_TRUE(IsIdSetNotFound(shard_->Count(filter).status())) << how;
+    EXPECT_TRUE(IsIdSetNotFound(shard_->Search(query, {}).status())) << clause;
+    EXPECT_TRUE(IsIdSetNotFound(shard_->Count(filter).status())) << clause;
     EXPECT_TRUE(IsIdSetNotFound(shard_->Scroll({.filter = filter}, {}).status()));
     const auto aggregation =
         shard_->Aggregate({FieldAggregation{*PayloadPath::Parse("n")}, filter});
-    EXPECT_TRUE(IsIdSetNotFound(aggregation.status())) << how;
-    const auto written = Write(
-        UpsertPoints{{MakePoint(PointId(1), &random_)}, UpdateMode::kUpsert, InSet(how, "nobody")});
-    EXPECT_TRUE(IsIdSetNotFound(written.status())) << how;
+    EXPECT_TRUE(IsIdSetNotFound(aggregation.status())) << clause;
+    const auto written = Write(UpsertPoints{
+        {MakePoint(PointId(1), &random_)}, UpdateMode::kUpsert, InSet(clause, "nobody")});
+    EXPECT_TRUE(IsIdSetNotFound(written.status())) << clause;
   }
   EXPECT_TRUE(IsIdSetNotFound(Change("nobody", Kind::kAdd, Numbers(1, 2)).status()));
   EXPECT_TRUE(IsIdSetNotFound(Change("nobody", Kind::kRemove).status()));
@@ -156,27 +156,29 @@ TEST_F(IdSetTest, SetsSurviveCrashesAndAreInSnapshots) {
 }
 
 TEST_F(IdSetTest, RandomWritesMatchModel) {
-  const auto some_ids = [&] {
+  const auto random_ids = [&] {
     std::vector<PointId> ids(random_.Below(12));
     for (PointId& id : ids) id = PointId(random_.Below(60));
     return ids;
   };
-  const auto some_name = [&] { return std::string(1, static_cast<char>('a' + random_.Below(3))); };
+  const auto random_name = [&] {
+    return std::string(1, static_cast<char>('a' + random_.Below(3)));
+  };
   for (int round = 0; round < 150; ++round) {
     std::vector<WriteOp> ops;
     for (uint64_t i = 0; i <= random_.Below(5); ++i) {
       if (random_.Below(2) == 0) {
         const auto kind = static_cast<Kind>(1 + random_.Below(5));
-        ChangeIdSet change{some_name(), kind, {}, {}};
-        if (kind == Kind::kTake) change.source = some_name();
+        ChangeIdSet change{random_name(), kind, {}, {}};
+        if (kind == Kind::kTake) change.source = random_name();
         if (kind == Kind::kTake && change.source == change.name) continue;
-        if (kind != Kind::kTake && kind != Kind::kDelete) change.ids = some_ids();
+        if (kind != Kind::kTake && kind != Kind::kDelete) change.ids = random_ids();
         ops.emplace_back(std::move(change));
       } else if (random_.Below(3) == 0) {
-        ops.emplace_back(DeletePoints{some_ids()});
+        ops.emplace_back(DeletePoints{random_ids()});
       } else {
         std::vector<Point> points;
-        for (const PointId& id : some_ids()) points.push_back(MakePoint(id, &random_));
+        for (const PointId& id : random_ids()) points.push_back(MakePoint(id, &random_));
         ops.emplace_back(UpsertPoints{std::move(points)});
       }
     }

@@ -38,8 +38,8 @@ StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
 Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
                                   const storage::Database& database,
                                   const PayloadIndexes& columns) {
-  const bool adds = change.kind == ChangeIdSet::Kind::kAdd;
-  if (!adds && change.kind != ChangeIdSet::Kind::kRemove) {
+  const bool is_add = change.kind == ChangeIdSet::Kind::kAdd;
+  if (!is_add && change.kind != ChangeIdSet::Kind::kRemove) {
     cached_.erase(change.name);
     cached_.erase(change.source);
     return OkStatus();
@@ -56,8 +56,8 @@ Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
   for (const PointId& id : change.ids) {
     const uint32_t version = columns.LatestOf(id);
     if (version == 0) {
-      cached.may_grow |= adds;
-    } else if (adds) {
+      cached.may_grow |= is_add;
+    } else if (is_add) {
       versions.add(version);
     } else {
       versions.remove(version);

@@ -52,17 +52,17 @@ struct ModelWriter {
     const Point& point = points->at(id).point;
     FilterSubject subject{&id, point.payload, {}};
     for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
-    const ModelIdSets named(*id_sets);
-    subject.id_sets = &named;
+    const ModelIdSets model_sets(*id_sets);
+    subject.id_sets = &model_sets;
     // A write whose condition cannot be evaluated changes nothing.
     return Matches(*CompileFilter(condition), subject).value_or(false);
   }
 
   StatusOr<uint64_t> operator()(const UpsertPoints& op) const {
-    std::map<PointId, const Point*> given;
-    for (const Point& point : op.points) given[point.id] = &point;
+    std::map<PointId, const Point*> updates_by_id;
+    for (const Point& point : op.points) updates_by_id[point.id] = &point;
     uint64_t count = 0;
-    for (const auto& [id, point] : given) {
+    for (const auto& [id, point] : updates_by_id) {
       const bool exists = points->contains(id);
       if (op.mode == (exists ? UpdateMode::kInsertOnly : UpdateMode::kUpdateOnly)) continue;
       if (exists && !Passes(id, op.condition)) continue;
@@ -72,13 +72,13 @@ struct ModelWriter {
     return count;
   }
   StatusOr<uint64_t> operator()(const UpdateVectors& op) const {
-    std::map<PointId, std::vector<NamedVector>> given;
+    std::map<PointId, std::vector<NamedVector>> updates_by_id;
     for (const Point& point : op.points) {
       if (!points->contains(point.id)) return MakeError(Reason::kPointNotFound, "missing");
-      for (const NamedVector& vector : point.vectors) given[point.id].push_back(vector);
+      for (const NamedVector& vector : point.vectors) updates_by_id[point.id].push_back(vector);
     }
     uint64_t count = 0;
-    for (const auto& [id, vectors] : given) {
+    for (const auto& [id, vectors] : updates_by_id) {
       if (!Passes(id, op.condition)) continue;
       Model::Stored& stored = points->at(id);
       for (const NamedVector& vector : vectors) {
@@ -296,11 +296,11 @@ std::vector<StatusOr<uint64_t>> ShardFixture::WriteTogether(const std::vector<Wr
 void ShardFixture::MakeDurable() {
   const LogIndex applied = shard_->AppliedIndex();
   Mutex mutex;
-  CondVar never;
+  CondVar never_notified;
   MutexLock lock(mutex);
   for (int i = 0; i < 2000 && shard_->DurableIndex() < applied; ++i) {
     shard_->RequestFlush();
-    never.WaitFor(mutex, std::chrono::milliseconds(5));
+    never_notified.WaitFor(mutex, std::chrono::milliseconds(5));
   }
   ASSERT_GE(shard_->DurableIndex(), applied);
 }
@@ -336,10 +336,10 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
         << record.id.ToString();
     ++expected;
   }
-  const StateHash kept = shard.CurrentStateHash();
+  const StateHash incremental_hash = shard.CurrentStateHash();
   const StatusOr<StateHash> computed = shard.ComputeStateHash();
   ASSERT_TRUE(computed.ok()) << computed.status();
-  EXPECT_EQ(kept, *computed);
+  EXPECT_EQ(incremental_hash, *computed);
 
   // Check the index: an exact search must find the same points at the right distances.
   SearchQuery query;
@@ -368,10 +368,10 @@ void ShardFixture::ExpectIdSetsEqualToModel(const Shard& shard) const {
   const auto aggregation = shard.Aggregate({IdSetAggregation{}});
   ASSERT_TRUE(aggregation.ok()) << aggregation.status();
   ASSERT_EQ(aggregation->counts.size(), model_.id_sets().size());
-  auto counted = aggregation->counts.begin();
+  auto count_it = aggregation->counts.begin();
   for (const auto& [name, ids] : model_.id_sets()) {
-    EXPECT_EQ(std::get<std::string>(counted->first), name);
-    EXPECT_EQ((counted++)->second, ids.size()) << name;
+    EXPECT_EQ(std::get<std::string>(count_it->first), name);
+    EXPECT_EQ((count_it++)->second, ids.size()) << name;
     ScrollQuery query{.limit = 7, .id_set = name};
     std::set<PointId> found;
     do {
@@ -385,21 +385,21 @@ void ShardFixture::ExpectIdSetsEqualToModel(const Shard& shard) const {
 }
 
 void ShardFixture::ExpectSparseEqualToModel(const Shard& shard) const {
-  const QueryVector wanted{{1, -0.5f, 2, 0.25f}, {0, 3, 6, 4'000'000'000}};
+  const QueryVector query_vector{{1, -0.5f, 2, 0.25f}, {0, 3, 6, 4'000'000'000}};
   std::map<PointId, double> products;
   uint64_t with_vector = 0;
   for (const auto& [id, stored] : model_.points()) {
     for (const NamedVector& vector : stored.point.vectors) {
       if (vector.name != "words") continue;
       ++with_vector;
-      const std::optional<double> product = InnerProduct(vector, wanted);
+      const std::optional<double> product = InnerProduct(vector, query_vector);
       if (product.has_value()) products[id] = *product;
     }
   }
   SearchQuery query;
   query.vector_name = "words";
-  query.vector = wanted.values;
-  query.indices = wanted.indices;
+  query.vector = query_vector.values;
+  query.indices = query_vector.indices;
   query.k = static_cast<uint32_t>(model_.points().size()) + 10;
   const auto found = shard.Search(query, {});
   ASSERT_TRUE(found.ok()) << found.status();
@@ -420,11 +420,11 @@ Point ShardFixture::MakePoint(PointId id, Random* random) const {
   Point point;
   point.id = std::move(id);
   const auto vector = [&](const VectorConfig& config) {
-    NamedVector made{config.name, {}};
+    NamedVector named_vector{config.name, {}};
     for (uint32_t i = 0; i < config.dimension; ++i) {
-      made.values.push_back(static_cast<float>(random->Uniform()) + 0.01f);
+      named_vector.values.push_back(static_cast<float>(random->Uniform()) + 0.01f);
     }
-    return made;
+    return named_vector;
   };
   if (random->Below(10) != 0) point.vectors.push_back(vector(options_.description.vectors[0]));
   if (random->Below(3) == 0) point.vectors.push_back(vector(options_.description.vectors[1]));

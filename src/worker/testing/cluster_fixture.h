@@ -141,12 +141,12 @@ class ClusterFixture : public ::testing::Test {
   template <typename Condition>
   static bool WaitUntil(const Condition& condition) {
     Mutex mutex;
-    CondVar never;
+    CondVar never_notified;
     MutexLock lock(mutex);
     const TimePoint end = SystemClock().Now() + std::chrono::seconds(60);
     while (SystemClock().Now() < end) {
       if (condition()) return true;
-      never.WaitFor(mutex, std::chrono::milliseconds(2));
+      never_notified.WaitFor(mutex, std::chrono::milliseconds(2));
     }
     return false;
   }
@@ -158,11 +158,11 @@ class ClusterFixture : public ::testing::Test {
  private:
   void Pump() {
     Mutex mutex;
-    CondVar never;
+    CondVar never_notified;
     while (!stop_) {
       if (network_.Pump()) continue;
       MutexLock lock(mutex);
-      never.WaitFor(mutex, std::chrono::milliseconds(1));
+      never_notified.WaitFor(mutex, std::chrono::milliseconds(1));
     }
   }
 

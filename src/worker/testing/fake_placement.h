@@ -25,22 +25,22 @@ class FakePlacement : public cluster::PlacementApi {
   // Replaces the collections and notifies watchers.
   void SetCollections(std::vector<cluster::CollectionInfo> collections) {
     Change([&](cluster::ClusterMap* map) {
-      std::set<cluster::Tombstone> gone = ReplicasOf(*map);
+      std::set<cluster::Tombstone> removed = ReplicasOf(*map);
       map->collections.clear();
       for (cluster::CollectionInfo& info : collections) {
         const std::string name = info.config.name;
         map->collections.emplace(name, std::move(info));
       }
-      for (const cluster::Tombstone& replica : ReplicasOf(*map)) gone.erase(replica);
+      for (const cluster::Tombstone& replica : ReplicasOf(*map)) removed.erase(replica);
       // A replica with a successor gets no tombstone.
       for (const auto& [name, info] : map->collections) {
         for (const cluster::ShardInfo& shard : info.shards) {
           for (const cluster::ShardReplica& successor : shard.replicas) {
-            gone.erase({GroupOf(shard.id), successor.successor_of, successor.node});
+            removed.erase({GroupOf(shard.id), successor.successor_of, successor.node});
           }
         }
       }
-      map->tombstones.insert(map->tombstones.end(), gone.begin(), gone.end());
+      map->tombstones.insert(map->tombstones.end(), removed.begin(), removed.end());
     });
   }
 
@@ -52,8 +52,8 @@ class FakePlacement : public cluster::PlacementApi {
   }
   void RemoveReplica(ShardId shard, ReplicaId replica) {
     ChangeMembers(shard, [&](std::vector<cluster::ShardReplica>* replicas) {
-      for (cluster::ShardReplica& known : *replicas) {
-        if (known.replica == replica) known.state = cluster::ReplicaState::kLeaving;
+      for (cluster::ShardReplica& existing : *replicas) {
+        if (existing.replica == replica) existing.state = cluster::ReplicaState::kLeaving;
       }
     });
   }
@@ -130,11 +130,11 @@ class FakePlacement : public cluster::PlacementApi {
     }
     done(std::move(map));
   }
-  void WatchMap(uint64_t known, Deadline, Callback<cluster::ClusterMapPtr> done) override {
+  void WatchMap(uint64_t known_version, Deadline, Callback<cluster::ClusterMapPtr> done) override {
     StatusOr<cluster::ClusterMapPtr> map = Down();
     {
       MutexLock lock(mutex_);
-      if (!down_ && (is_mute_ || map_.version <= known)) {
+      if (!down_ && (is_mute_ || map_.version <= known_version)) {
         watchers_.push_back(std::move(done));
         return;
       }

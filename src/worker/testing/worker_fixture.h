@@ -90,11 +90,11 @@ class WorkerFixture : public ::testing::Test {
   template <typename Condition>
   static bool WaitUntil(const Condition& condition) {
     Mutex mutex;
-    CondVar never;
+    CondVar never_notified;
     MutexLock lock(mutex);
     for (int i = 0; i < 60'000; ++i) {
       if (condition()) return true;
-      never.WaitFor(mutex, std::chrono::milliseconds(1));
+      never_notified.WaitFor(mutex, std::chrono::milliseconds(1));
     }
     return false;
   }

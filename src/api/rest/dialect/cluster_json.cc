@@ -56,16 +56,17 @@ std::string_view StateName(const Replica& replica) {
 // Writes one transfer per joining replica. Its source is the replica that it replaces, if any, and
 // otherwise the leader.
 void WriteTransfers(const Group& group, JsonWriter* json) {
-  std::vector<NodeId> leaving;
+  std::vector<NodeId> leaving_nodes;
   for (const Replica& replica : group.replicas) {
-    if (replica.info.state == cluster::ReplicaState::kLeaving) leaving.push_back(replica.info.node);
+    if (replica.info.state == cluster::ReplicaState::kLeaving)
+      leaving_nodes.push_back(replica.info.node);
   }
   for (const Replica& replica : group.replicas) {
     if (replica.info.state != cluster::ReplicaState::kJoining) continue;
-    const bool is_move = !leaving.empty();
+    const bool is_move = !leaving_nodes.empty();
     if (!is_move && !group.leader.has_value()) continue;
-    const NodeId from = is_move ? leaving.back() : *group.leader;
-    if (is_move) leaving.pop_back();
+    const NodeId from = is_move ? leaving_nodes.back() : *group.leader;
+    if (is_move) leaving_nodes.pop_back();
     json->Begin('{').Key("shard_id").Value(group.group.value()).Key("from").Value(from.value());
     json->Key("to").Value(replica.info.node.value()).Key("sync").Value(!is_move).End('}');
   }

@@ -25,8 +25,8 @@ TEST(DecodeBudgetTest, ALargeBodyIsAbandonedEarly) {
       EXPECT_EQ(ReasonOf(ParseQuery(body).status()), expected);
       return memory->budget()->work_used();
     };
-    const uint64_t whole = work_with(UINT64_MAX, Reason::kNone);
-    EXPECT_LT(work_with(1'000, Reason::kLimitExceeded), whole / 4) << body.substr(0, 30);
+    const uint64_t total_work = work_with(UINT64_MAX, Reason::kNone);
+    EXPECT_LT(work_with(1'000, Reason::kLimitExceeded), total_work / 4) << body.substr(0, 30);
   }
 }
 

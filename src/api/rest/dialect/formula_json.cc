@@ -40,8 +40,8 @@ constexpr std::array<std::pair<std::string_view, Op>, 3> kDecayOps = {{
 template <size_t kCount>
 const Op* FindOp(const std::array<std::pair<std::string_view, Op>, kCount>& ops,
                  std::string_view name) {
-  for (const auto& [known, op] : ops) {
-    if (known == name) return &op;
+  for (const auto& [op_name, op] : ops) {
+    if (op_name == name) return &op;
   }
   return nullptr;
 }
@@ -101,13 +101,14 @@ class FormulaParser {
     return OkStatus();
   }
 
-  // Returns `value` as an object. Fails if it has a member that is not in `known`.
-  static StatusOr<simdjson::dom::object> ReadObject(Value value,
-                                                    std::initializer_list<std::string_view> known) {
+  // Returns `value` as an object. Fails if it has a member that is not in `allowed_keys`.
+  static StatusOr<simdjson::dom::object> ReadObject(
+      Value value, std::initializer_list<std::string_view> allowed_keys) {
     simdjson::dom::object object;
     if (value.get(object) != simdjson::SUCCESS) return InvalidArgument("expected an object");
     for (const auto member : object) {
-      if (std::find(known.begin(), known.end(), member.key) != known.end()) continue;
+      if (std::find(allowed_keys.begin(), allowed_keys.end(), member.key) != allowed_keys.end())
+        continue;
       return InvalidArgument(fmt::format("unknown field '{}'", member.key.substr(0, 64)));
     }
     return object;
@@ -202,9 +203,9 @@ class FormulaParser {
     }
     for (const auto& [name, number] :
          {std::pair("scale", &term->scale), std::pair("midpoint", &term->midpoint)}) {
-      Value given;
-      if (object.at_key(name).get(given) != simdjson::SUCCESS || given.is_null()) continue;
-      VECTRON_RETURN_IF_ERROR(ReadNumber(given, number));
+      Value argument;
+      if (object.at_key(name).get(argument) != simdjson::SUCCESS || argument.is_null()) continue;
+      VECTRON_RETURN_IF_ERROR(ReadNumber(argument, number));
     }
     return OkStatus();
   }

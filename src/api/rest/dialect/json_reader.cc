@@ -209,10 +209,10 @@ Status JsonReader::ReadFloats(std::vector<float>* values) {
 Status JsonReader::ReadFloatArrays(std::vector<float>* values, uint32_t* count) {
   *count = 0;
   if (Peek() != Kind::kArray) return ReadFloats(values);
-  JsonScanner ahead = scanner_;
-  ahead.TryTake('[');
-  ahead.SkipSpace();
-  if (ahead.Peek() != '[') return ReadFloats(values);
+  JsonScanner lookahead = scanner_;
+  lookahead.TryTake('[');
+  lookahead.SkipSpace();
+  if (lookahead.Peek() != '[') return ReadFloats(values);
   size_t length = 0;
   return ReadArray([&]() -> Status {
     const size_t before = values->size();

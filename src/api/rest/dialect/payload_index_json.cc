@@ -20,9 +20,9 @@ template <typename Value, typename Enum>
 Status ReadName(JsonReader* json, StatusOr<Enum> (*from_name)(std::string_view), Value* value) {
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-  const StatusOr<Enum> named = from_name(name);
-  if (!named.ok()) return json->Error(std::string(named.status().message()));
-  *value = *named;
+  const StatusOr<Enum> parsed = from_name(name);
+  if (!parsed.ok()) return json->Error(std::string(parsed.status().message()));
+  *value = *parsed;
   return OkStatus();
 }
 

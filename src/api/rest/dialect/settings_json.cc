@@ -103,10 +103,10 @@ Status ReadMetadata(JsonReader* json, std::string* text) {
 }
 
 Status ReadStrictMode(JsonReader* json, std::string* text) {
-  std::string given;
-  VECTRON_RETURN_IF_ERROR(ReadMetadata(json, &given));
-  if (given.empty()) return OkStatus();
-  VECTRON_ASSIGN_OR_RETURN(const gateway::StrictMode mode, gateway::ParseStrictMode(given));
+  std::string mode_json;
+  VECTRON_RETURN_IF_ERROR(ReadMetadata(json, &mode_json));
+  if (mode_json.empty()) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const gateway::StrictMode mode, gateway::ParseStrictMode(mode_json));
   *text = gateway::WriteStrictMode(mode);
   return OkStatus();
 }

@@ -171,9 +171,10 @@ void HttpConnection::Read(size_t bytes) {
   // A long-lived connection must not retain a buffer sized for its largest request.
   if (request_complete_ && buffer_.capacity() > bytes) buffer_.shrink_to_fit();
   const auto space = buffer_.prepare(std::min(bytes, buffer_.max_size() - buffer_.size()));
-  stream_->ReadSome(
-      {static_cast<char*>(space.data()), space.size()},
-      [self = Shared(this)](const Status& status, size_t got) { self->OnRead(status, got); });
+  stream_->ReadSome({static_cast<char*>(space.data()), space.size()},
+                    [self = Shared(this)](const Status& status, size_t bytes_read) {
+                      self->OnRead(status, bytes_read);
+                    });
 }
 
 void HttpConnection::OnRead(const Status& status, size_t bytes) {

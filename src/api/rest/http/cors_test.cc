@@ -48,10 +48,10 @@ TEST_F(CorsTest, AllowsOnlyListedOrigins) {
   EXPECT_THAT(preflight.Header("Access-Control-Allow-Methods"), HasSubstr("PUT, PATCH, DELETE"));
   EXPECT_EQ(preflight.Header("Access-Control-Allow-Headers"), "api-key,content-type");
   EXPECT_EQ(preflight.Header("Access-Control-Max-Age"), "7200");
-  const Response got = Do("GET", "/", {}, kApp);
-  EXPECT_EQ(got.Header("Access-Control-Allow-Origin"), "https://app.example");
-  EXPECT_THAT(got.Header("Access-Control-Expose-Headers"), HasSubstr("Vectron-Session"));
-  EXPECT_EQ(got.Header("Vary"), "Origin");
+  const Response get_response = Do("GET", "/", {}, kApp);
+  EXPECT_EQ(get_response.Header("Access-Control-Allow-Origin"), "https://app.example");
+  EXPECT_THAT(get_response.Header("Access-Control-Expose-Headers"), HasSubstr("Vectron-Session"));
+  EXPECT_EQ(get_response.Header("Vary"), "Origin");
 
   for (const std::string origin : {kOther, "Origin: null\r\n", ""}) {
     EXPECT_THAT(Preflight(origin).head, Not(HasSubstr("Access-Control"))) << origin;

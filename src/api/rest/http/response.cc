@@ -61,11 +61,11 @@ constexpr QdrantMessage kQdrantMessages[] = {
 // Returns the error message. If Qdrant's wording is used, the original is added to `details`.
 std::string MessageOf(const Status& status, ErrorDetails* details) {
   std::string original(status.message());
-  for (const QdrantMessage& wording : kQdrantMessages) {
+  for (const QdrantMessage& translation : kQdrantMessages) {
     for (const auto& [detail, value] : *details) {
-      if (detail != wording.detail) continue;
-      std::string message(wording.before);
-      message.append(value).append(wording.after);
+      if (detail != translation.detail) continue;
+      std::string message(translation.before);
+      message.append(value).append(translation.after);
       details->emplace_back("message", std::move(original));
       return message;
     }

@@ -43,7 +43,7 @@ class HttpServerTest : public ::testing::Test {
   void TearDown() override {
     if (server_ != nullptr) server_->Stop();
     MutexLock lock(mutex_);
-    kept_.clear();
+    deferred_.clear();
   }
 
   void Handle(const HttpExchangePtr& exchange) {
@@ -52,8 +52,8 @@ class HttpServerTest : public ::testing::Test {
     if (request.target == "/drop") return;
     if (request.target == "/keep") {
       MutexLock lock(mutex_);
-      kept_.push_back(exchange);
-      kept_changed_.NotifyAll();
+      deferred_.push_back(exchange);
+      deferred_changed_.NotifyAll();
       return;
     }
     if (request.target == "/block") SleepUntil(SystemClock().Now() + milliseconds(600));
@@ -66,9 +66,9 @@ class HttpServerTest : public ::testing::Test {
 
   HttpExchangePtr TakeKept() {
     MutexLock lock(mutex_);
-    while (kept_.empty()) kept_changed_.Wait(mutex_);
-    HttpExchangePtr exchange = kept_.back();
-    kept_.pop_back();
+    while (deferred_.empty()) deferred_changed_.Wait(mutex_);
+    HttpExchangePtr exchange = deferred_.back();
+    deferred_.pop_back();
     return exchange;
   }
 
@@ -77,8 +77,8 @@ class HttpServerTest : public ::testing::Test {
   std::atomic<int> last_rejection_{0};
   std::unique_ptr<HttpServer> server_;
   Mutex mutex_;
-  CondVar kept_changed_;
-  std::vector<HttpExchangePtr> kept_;
+  CondVar deferred_changed_;
+  std::vector<HttpExchangePtr> deferred_;
 };
 
 HttpServerOptions StreamingOptions() {
@@ -255,9 +255,9 @@ TEST_F(HttpServerTest, LimitsTotalSizeOfBufferedBodies) {
   Start({.body_bytes_max = 1 << 20, .bodies_bytes_max = 1 << 20});
   auto first = Connect();
   ASSERT_TRUE(first->Send(MakeRequest("PUT", "/keep", std::string(600 << 10, 'x'))));
-  const HttpExchangePtr kept = TakeKept();
+  const HttpExchangePtr deferred = TakeKept();
   EXPECT_EQ(Connect()->Do("PUT", "/second", std::string(600 << 10, 'x')).status, 429);
-  kept->Respond({.body = "done"});
+  deferred->Respond({.body = "done"});
   EXPECT_EQ(first->Read().body, "done");
   EXPECT_EQ(Connect()->Do("PUT", "/third", std::string(600 << 10, 'x')).status, 200);
 }
@@ -332,14 +332,14 @@ TEST_F(HttpServerTest, SkipsAnEmptyLineBeforeARequest) {
 
 TEST_F(HttpServerTest, EmptyLineAfterBodyDoesNotStartRequest) {
   Start({.header_timeout = milliseconds(100)});
-  for (const bool together : {true, false}) {
+  for (const bool in_one_write : {true, false}) {
     auto client = Connect();
     const std::string request = MakeRequest("PUT", "/1", "abc");
-    ASSERT_TRUE(client->Send(together ? request + "\r\n" : request));
+    ASSERT_TRUE(client->Send(in_one_write ? request + "\r\n" : request));
     EXPECT_EQ(client->Read().body, "PUT /1 abc");
-    ASSERT_TRUE(client->Send(together ? "" : "\r\n"));
+    ASSERT_TRUE(client->Send(in_one_write ? "" : "\r\n"));
     SleepUntil(SystemClock().Now() + milliseconds(300));
-    EXPECT_EQ(client->Do("GET", "/2").body, "GET /2 ") << together;
+    EXPECT_EQ(client->Do("GET", "/2").body, "GET /2 ") << in_one_write;
     EXPECT_EQ(last_rejection_, 0);
   }
 }
@@ -478,10 +478,10 @@ TEST_F(HttpServerTest, AcceptsResponsesFromOtherThreads) {
   Start();
   auto client = Connect();
   ASSERT_TRUE(client->Send(MakeRequest("GET", "/keep", "")));
-  HttpExchangePtr kept = TakeKept();
+  HttpExchangePtr deferred = TakeKept();
   Thread thread("answers", ThreadPriority::kNormal, [&] {
-    kept->Respond({.body = "first"});
-    kept->Respond({.body = "second"});
+    deferred->Respond({.body = "first"});
+    deferred->Respond({.body = "second"});
   });
   thread.Join();
   EXPECT_EQ(client->Read().body, "first");
@@ -492,9 +492,9 @@ TEST_F(HttpServerTest, SurvivesDisconnectBeforeResponse) {
   Start();
   auto client = Connect();
   ASSERT_TRUE(client->Send(MakeRequest("GET", "/keep", "")));
-  const HttpExchangePtr kept = TakeKept();
+  const HttpExchangePtr deferred = TakeKept();
   client.reset();
-  kept->Respond({.body = std::string(1 << 20, 'x')});
+  deferred->Respond({.body = std::string(1 << 20, 'x')});
   EXPECT_EQ(Connect()->Do("GET", "/ok").status, 200);
 }
 
@@ -528,10 +528,10 @@ TEST_F(HttpServerTest, StopLetsRequestsFinish) {
   auto idle = Connect();
   ASSERT_EQ(idle->Do("GET", "/").status, 200);
   ASSERT_TRUE(busy->Send(MakeRequest("GET", "/keep", "")));
-  const HttpExchangePtr kept = TakeKept();
+  const HttpExchangePtr deferred = TakeKept();
   Thread stopper("stops", ThreadPriority::kNormal, [&] { server_->Stop(); });
   EXPECT_TRUE(idle->IsClosed());
-  kept->Respond({.body = "finished"});
+  deferred->Respond({.body = "finished"});
   const auto response = busy->Read();
   EXPECT_EQ(response.body, "finished");
   EXPECT_EQ(response.Header("Connection"), "close");
@@ -574,11 +574,11 @@ TEST_F(HttpServerTest, StopGivesUpAfterDrainTimeout) {
   Start({.drain_timeout = milliseconds(50)});
   auto busy = Connect();
   ASSERT_TRUE(busy->Send(MakeRequest("GET", "/keep", "")));
-  const HttpExchangePtr kept = TakeKept();
+  const HttpExchangePtr deferred = TakeKept();
   server_->Stop();
   EXPECT_TRUE(busy->IsClosed());
-  kept->Respond({.body = "too late"});
-  kept->Run([] { FAIL() << "ran after the server stopped"; });
+  deferred->Respond({.body = "too late"});
+  deferred->Run([] { FAIL() << "ran after the server stopped"; });
 }
 
 TEST_F(HttpServerTest, ServesTls) {
@@ -620,12 +620,12 @@ TEST(HttpServerStartTest, ReportsListenErrors) {
   HttpServer first(
       {.listen = "127.0.0.1:0"}, [](const HttpExchangePtr&) {}, &SystemClock());
   ASSERT_TRUE(first.Start().ok());
-  const std::string taken = fmt::format("127.0.0.1:{}", first.port());
+  const std::string used_address = fmt::format("127.0.0.1:{}", first.port());
   HttpServer second(
-      {.listen = taken}, [](const HttpExchangePtr&) {}, &SystemClock());
+      {.listen = used_address}, [](const HttpExchangePtr&) {}, &SystemClock());
   const Status status = second.Start();
   EXPECT_EQ(ReasonOf(status), Reason::kUnavailable);
-  EXPECT_THAT(std::string(status.message()), HasSubstr("cannot listen on " + taken));
+  EXPECT_THAT(std::string(status.message()), HasSubstr("cannot listen on " + used_address));
 }
 
 }  // namespace

@@ -76,8 +76,8 @@ StatusOr<Target> ParseTarget(std::string_view target) {
   const bool is_absolute = RemoveAuthority(&target);
   const size_t fragment = target.find('#');
   if (fragment != std::string_view::npos) target = target.substr(0, fragment);
-  const size_t question = target.find('?');
-  std::string_view path = target.substr(0, question);
+  const size_t query_start = target.find('?');
+  std::string_view path = target.substr(0, query_start);
   if (path.empty() && is_absolute) path = "/";  // RFC 9110, 4.2.3
   if (path.empty() || path.front() != '/') {
     return InvalidArgument("the URL's path must begin with '/'");
@@ -93,9 +93,9 @@ StatusOr<Target> ParseTarget(std::string_view target) {
       return OkStatus();
     }));
   }
-  if (question == std::string_view::npos) return parsed;
+  if (query_start == std::string_view::npos) return parsed;
   VECTRON_RETURN_IF_ERROR(
-      ForEachPiece(target.substr(question + 1), '&', [&](std::string_view piece) -> Status {
+      ForEachPiece(target.substr(query_start + 1), '&', [&](std::string_view piece) -> Status {
         if (piece.empty()) return OkStatus();
         const size_t equals = piece.find('=');
         VECTRON_ASSIGN_OR_RETURN(std::string key, Decode(piece.substr(0, equals), Plus::kSpace));

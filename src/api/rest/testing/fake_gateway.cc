@@ -68,7 +68,7 @@ void FakeGateway::Respond(Callback<T> done, Make make) {
   VECTRON_CHECK(pool_.TrySubmit([this, shared] {
     {
       MutexLock lock(mutex_);
-      while (held_) released_.Wait(mutex_);
+      while (is_blocked_) released_.Wait(mutex_);
     }
     shared->first(std::move(shared->second));
   }));
@@ -96,12 +96,12 @@ void FakeGateway::SetWriteReport(gateway::WriteReport report) {
 
 void FakeGateway::Hold() {
   MutexLock lock(mutex_);
-  held_ = true;
+  is_blocked_ = true;
 }
 
 void FakeGateway::Release() {
   MutexLock lock(mutex_);
-  held_ = false;
+  is_blocked_ = false;
   released_.NotifyAll();
 }
 
@@ -267,10 +267,10 @@ StatusOr<uint64_t> FakeGateway::ChangeSet(Collection* collection, const ChangeId
     sets[change.name] = {change.ids.begin(), change.ids.end()};
     return sets[change.name].size();
   }
-  const bool takes = change.kind == Kind::kTake;
-  const std::string& needed = takes ? change.source : change.name;
-  if (!sets.contains(needed)) return IdSetNotFound(needed);
-  if (takes) {
+  const bool is_take = change.kind == Kind::kTake;
+  const std::string& required_set = is_take ? change.source : change.name;
+  if (!sets.contains(required_set)) return IdSetNotFound(required_set);
+  if (is_take) {
     sets[change.name] = sets.extract(change.source).mapped();
     return sets[change.name].size();
   }

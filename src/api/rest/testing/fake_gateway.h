@@ -109,7 +109,7 @@ class FakeGateway final : public gateway::Gateway {
 
   Mutex mutex_;
   CondVar released_;
-  bool held_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_blocked_ ABSL_GUARDED_BY(mutex_) = false;
   Status failure_ ABSL_GUARDED_BY(mutex_);
   SessionToken extra_get_token_ ABSL_GUARDED_BY(mutex_);
   std::optional<gateway::WriteReport> write_report_ ABSL_GUARDED_BY(mutex_);

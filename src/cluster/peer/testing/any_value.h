@@ -73,10 +73,10 @@ class ValueFiller {
   }
   template <typename... Ts>
   void Fill(std::variant<Ts...>* value) {
-    const size_t chosen = random_.Below(sizeof...(Ts));
+    const size_t chosen_index = random_.Below(sizeof...(Ts));
     size_t index = 0;
     const auto choose = [&](auto alternative) {
-      if (index++ != chosen) return;
+      if (index++ != chosen_index) return;
       Fill(&alternative);
       *value = std::move(alternative);
     };

@@ -61,14 +61,14 @@ std::vector<Hit> SparseModel::Search(const SparseVector& query,
 }
 
 void ExpectMatchesModel(const SparseIndex& index, const SparseModel& model) {
-  std::map<Slot, SparseModel::Entry> held;
+  std::map<Slot, SparseModel::Entry> actual;
   std::map<uint32_t, uint64_t> term_counts;
   index.ForEachLive([&](Slot slot, uint64_t label) {
     const auto vector = index.GetVector(slot);
     ASSERT_TRUE(vector.ok()) << vector.status();
-    held[slot] = {*vector, label};
+    actual[slot] = {*vector, label};
   });
-  EXPECT_EQ(held, model.entries());
+  EXPECT_EQ(actual, model.entries());
   for (const auto& [slot, entry] : model.entries()) {
     for (const TermWeight& weight : entry.vector) ++term_counts[weight.term];
   }
@@ -78,10 +78,10 @@ void ExpectMatchesModel(const SparseIndex& index, const SparseModel& model) {
     terms.push_back(term);
     counts.push_back(count);
   }
-  const auto counted = index.CountTerms(terms, {});
-  ASSERT_TRUE(counted.ok()) << counted.status();
-  EXPECT_EQ(counted->counts, counts);
-  EXPECT_EQ(counted->live_count, model.entries().size());
+  const auto actual_counts = index.CountTerms(terms, {});
+  ASSERT_TRUE(actual_counts.ok()) << actual_counts.status();
+  EXPECT_EQ(actual_counts->counts, counts);
+  EXPECT_EQ(actual_counts->live_count, model.entries().size());
   EXPECT_EQ(index.Stats().live_count, model.entries().size());
 }
 

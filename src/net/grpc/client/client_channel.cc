@@ -38,7 +38,7 @@ StatusOr<std::shared_ptr<ClientChannel>> ClientChannel::Make(const ClientChannel
 }
 
 ClientChannel::ClientChannel(const ClientChannelOptions& options, HostPort where, ClientLoop* loop)
-    : options_(options), where_(std::move(where)), loop_(*loop) {}
+    : options_(options), host_port_(std::move(where)), loop_(*loop) {}
 
 void ClientChannel::Start(std::shared_ptr<ClientCall> call) {
   if (loop_.IsThisThread()) return StartOnLoop(std::move(call));
@@ -96,7 +96,7 @@ void ClientChannel::PostConnect() {
 
 void ClientChannel::Connect() {
   if (is_closed_) return;
-  options_.resolver->Refresh(where_.host);
+  options_.resolver->Refresh(host_port_.host);
   attempt_ = Attempt{.lookup_deadline = SystemClock().Now() + options_.connection.connect_timeout};
   Advance();
   if (!std::exchange(sweeps_, true)) SweepWaiting();
@@ -105,7 +105,7 @@ void ClientChannel::Connect() {
 void ClientChannel::Advance() {
   if (!attempt_.has_value()) return;
   const TimePoint now = SystemClock().Now();
-  const Resolver::Candidates candidates = options_.resolver->Find(where_.host);
+  const Resolver::Candidates candidates = options_.resolver->Find(host_port_.host);
   for (const std::string& ip : candidates.ips) {
     if (!attempt_->pending.empty() && now < attempt_->next_dial) return;
     if (attempt_->dialed_ips.insert(ip).second) Dial(ip);
@@ -126,13 +126,13 @@ void ClientChannel::Dial(const std::string& ip) {
   attempt_->next_dial = SystemClock().Now() + kDialStagger;
   auto connection =
       std::make_shared<ClientConnection>(options_.connection, &loop_, weak_from_this());
-  connection->Connect(where_, ip);
+  connection->Connect(host_port_, ip);
   attempt_->pending.emplace(std::move(connection), ip);
 }
 
 void ClientChannel::RecordDialError(const std::string& ip, std::string_view error) {
-  attempt_->errors.push_back(ip == where_.host ? std::string(error)
-                                               : fmt::format("at {}: {}", ip, error));
+  attempt_->errors.push_back(ip == host_port_.host ? std::string(error)
+                                                   : fmt::format("at {}: {}", ip, error));
 }
 
 void ClientChannel::EndAttempt() {

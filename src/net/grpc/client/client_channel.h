@@ -99,7 +99,7 @@ class ClientChannel final : public ClientConnection::Owner,
   void SweepWaiting();
 
   const ClientChannelOptions options_;
-  const HostPort where_;
+  const HostPort host_port_;
   ClientLoop& loop_;
 
   std::atomic<bool> is_closed_{false};

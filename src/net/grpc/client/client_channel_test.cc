@@ -360,7 +360,7 @@ class TlsChannelTest : public ClientChannelTest {
   }
 
   const CertificateAuthority authority_;
-  const CertificateAuthority stranger_;
+  const CertificateAuthority untrusted_ca_;
   std::shared_ptr<TlsContext> tls_;
 };
 
@@ -384,7 +384,7 @@ TEST_F(TlsChannelTest, VerifiesServerCertificateAndName) {
   EXPECT_THAT(Rejection(TlsChannel(authority_.Anonymous(), "other.test")),
               HasSubstr("hostname mismatch"));
   EXPECT_THAT(Rejection(TlsChannel(authority_.Anonymous())), HasSubstr("IP address mismatch"));
-  EXPECT_THAT(Rejection(TlsChannel(stranger_.Anonymous(), "node.test")),
+  EXPECT_THAT(Rejection(TlsChannel(untrusted_ca_.Anonymous(), "node.test")),
               HasSubstr("TLS handshake failed"));
 }
 
@@ -394,7 +394,7 @@ TEST_F(TlsChannelTest, CanRequireClientCertificates) {
   StartTlsServer(credentials);
   EXPECT_EQ(Call(TlsChannel(authority_.Issue("DNS:client")), "x").response, "x");
   Rejection(TlsChannel(authority_.Anonymous()));
-  TlsCredentials untrusted = stranger_.Issue("DNS:client");
+  TlsCredentials untrusted = untrusted_ca_.Issue("DNS:client");
   untrusted.trusted_roots = credentials.trusted_roots;
   Rejection(TlsChannel(untrusted));
 }
@@ -403,7 +403,7 @@ TEST_F(TlsChannelTest, ReloadAffectsOnlyNewConnections) {
   StartTlsServer(authority_.Issue("IP:127.0.0.1"));
   const auto established = TlsChannel(authority_.Anonymous());
   EXPECT_EQ(Call(established, "x").response, "x");
-  TlsCredentials next = stranger_.Issue("IP:127.0.0.1");
+  TlsCredentials next = untrusted_ca_.Issue("IP:127.0.0.1");
   ASSERT_TRUE(tls_->Reload(next).ok());
   // Invalid credentials change nothing.
   next.private_key = authority_.Issue("DNS:other").private_key;
@@ -411,7 +411,7 @@ TEST_F(TlsChannelTest, ReloadAffectsOnlyNewConnections) {
   EXPECT_EQ(ReasonOf(tls_->Reload({.trusted_roots = "garbage"})), Reason::kInvalidArgument);
 
   EXPECT_EQ(Call(established, "x").response, "x");
-  EXPECT_EQ(Call(TlsChannel(stranger_.Anonymous()), "x").response, "x");
+  EXPECT_EQ(Call(TlsChannel(untrusted_ca_.Anonymous()), "x").response, "x");
   Rejection(TlsChannel(authority_.Anonymous()));
 }
 
@@ -437,7 +437,7 @@ class StreamingCall final : public ClientCall {
   void End() {
     {
       MutexLock lock(mutex_);
-      ends_ = true;
+      is_ended_ = true;
     }
     Resume();
   }
@@ -455,7 +455,7 @@ class StreamingCall final : public ClientCall {
  private:
   Next TakeNext(std::string* message) override {
     MutexLock lock(mutex_);
-    if (queue_.empty()) return ends_ ? Next::kEnd : Next::kNothing;
+    if (queue_.empty()) return is_ended_ ? Next::kEnd : Next::kNothing;
     *message = std::move(queue_.front());
     queue_.pop_front();
     return Next::kMessage;
@@ -474,7 +474,7 @@ class StreamingCall final : public ClientCall {
   Mutex mutex_;
   CondVar changed_;
   std::deque<std::string> queue_ ABSL_GUARDED_BY(mutex_);
-  bool ends_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_ended_ ABSL_GUARDED_BY(mutex_) = false;
   std::vector<std::string> received_ ABSL_GUARDED_BY(mutex_);
   std::optional<CallEnd> end_ ABSL_GUARDED_BY(mutex_);
 };
@@ -531,11 +531,11 @@ TEST_F(ClientChannelTest, StoppingLoopEndsAllCalls) {
 TEST_F(ClientChannelTest, DestroyingChannelClosesConnection) {
   auto channel = MakeChannel(address_);
   Call(channel, "x");
-  std::weak_ptr<ClientChannel> gone = channel;
+  std::weak_ptr<ClientChannel> weak_channel = channel;
   channel.reset();
   // If the connection stayed open, the server's shutdown would wait for it.
   const TimePoint begin = SystemClock().Now();
-  while (!gone.expired()) ASSERT_LT(SystemClock().Now() - begin, seconds(10));
+  while (!weak_channel.expired()) ASSERT_LT(SystemClock().Now() - begin, seconds(10));
   server_->Shutdown(seconds(10));
   EXPECT_LT(SystemClock().Now() - begin, seconds(5));
 }

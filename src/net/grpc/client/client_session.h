@@ -44,9 +44,9 @@ class ClientSession {
   // Appends pending frames until `out` holds `bytes_max` or slightly more.
   void Send(size_t bytes_max, std::string* out);
   ClientEvents TakeEvents() {
-    ClientEvents taken = std::move(events_);
+    ClientEvents events = std::move(events_);
     events_.clear();
-    return taken;
+    return events;
   }
 
   // Returns false if the session no longer accepts calls, in which case the caller must use another
