@@ -61,7 +61,7 @@ build/minio/bin/minio:
 test-s3: $(if $(VECTRON_BINARY),,build) $(MINIO) ## test backups against MinIO, installed with micromamba unless MINIO=<file>
 	@scripts/install-deps example
 	@scripts/test-environment $(VENV)
-	@VECTRON_MINIO=$(abspath $(MINIO)) $(VENV)/bin/python -m pytest tests/backup/test_s3.py
+	@VECTRON_MINIO=$(abspath $(MINIO)) $(VENV)/bin/python -m pytest tests/backup/test_s3.py tests/security/test_drill.py
 
 lint: ## check C++ formatting and layering, run clang-tidy and thread-safety analysis, and compile the benchmarks
 	@scripts/install-deps build test lint

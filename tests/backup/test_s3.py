@@ -1,46 +1,21 @@
 """Backups to a real MinIO: the program in VECTRON_MINIO, or `minio` on PATH."""
 
-import os
-import shutil
-import subprocess
-
-import httpx
 import pytest
-from backup_helpers import backup, backup_names, contents, eventually, fill, run_backup
+from backup_helpers import backup, backup_names, contents, fill, run_backup
 
-from vectron_tools import local_cluster
+from vectron_tools import local_minio
+from vectron_tools.local_minio import CREDENTIALS
 
-MINIO = os.environ.get("VECTRON_MINIO") or shutil.which("minio")
-USER, PASSWORD = "backup-user", "correct/horse+battery"
-CREDENTIALS = {"AWS_ACCESS_KEY_ID": USER, "AWS_SECRET_ACCESS_KEY": PASSWORD}
-
-pytestmark = pytest.mark.skipif(not MINIO, reason="MinIO is not installed; run make test-s3")
+pytestmark = pytest.mark.skipif(
+    not local_minio.PROGRAM, reason="MinIO is not installed; run make test-s3"
+)
 
 
 @pytest.fixture(scope="module")
 def target_flag(tmp_path_factory):
-    """Runs MinIO with one bucket, and yields the flag that makes it the default target."""
-    directory = tmp_path_factory.mktemp("minio")
-    (directory / "data/bucket").mkdir(parents=True)
-    address = f"127.0.0.1:{local_cluster.free_ports(1)[0]}"
-    env = {"MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": PASSWORD, "HOME": str(directory)}
-    env |= {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CI_CD": "1"}
-    command = [MINIO, "server", "--quiet", "--address", address, directory / "data"]
-    process = subprocess.Popen(command, env=os.environ | env)
-
-    def is_ready():
-        assert process.poll() is None
-        try:
-            return httpx.get(f"http://{address}/minio/health/cluster").status_code == 200
-        except httpx.TransportError:
-            return False
-
-    try:
-        eventually(is_ready)
-        yield f"--backup-target=default=s3://bucket/a/prefix?endpoint=http://{address}"
-    finally:
-        process.kill()
-        process.wait(30)
+    """The flag that makes a bucket in MinIO the default target."""
+    with local_minio.bucket(tmp_path_factory.mktemp("minio")) as url:
+        yield f"--backup-target=default={url}"
 
 
 def test_round_trip_to_a_new_server(make_server, target_flag):

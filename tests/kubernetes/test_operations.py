@@ -1,18 +1,20 @@
 """Planned operations on a real cluster fail no request and lose no write: make test-kubernetes."""
 
 import contextlib
+import operator
 import os
 import secrets
 import time
 
 import pytest
-from release import Client, Load, Release, wait_for
+from release import POINTS, Client, Load, Release, run, wait_for
 
-from vectron_tools import ROOT
+from vectron_tools import ROOT, local_minio
 
 
-@pytest.fixture(params=["combined", "separate"])
-def release(request):
+@contextlib.contextmanager
+def installed(name, values, secrets_by_name=None):
+    """Yields a release in a new namespace. Saves its logs as `name`, and deletes it afterwards."""
     release = Release(f"vectron-test-{secrets.token_hex(3)}")
     repository, _, tag = os.environ["VECTRON_IMAGE"].rpartition(":")
     release.kubectl("create", "namespace", release.namespace)
@@ -20,14 +22,15 @@ def release(request):
         release.kubectl(
             "label", "namespace", release.namespace, "pod-security.kubernetes.io/enforce=restricted"
         )
+        for secret, data in (secrets_by_name or {}).items():
+            literals = (f"--from-literal={key}={value}" for key, value in data.items())
+            release.kubectl("create", "secret", "generic", secret, *literals)
         begin = time.monotonic()
-        release.upgrade(
-            {"topology": request.param, "image.repository": repository, "image.tag": tag}
-        )
-        print(f"\ninstall {request.param}: {time.monotonic() - begin:.0f} s", flush=True)
+        release.upgrade(values | {"image.repository": repository, "image.tag": tag})
+        print(f"\ninstall {name}: {time.monotonic() - begin:.0f} s", flush=True)
         yield release
     finally:
-        log_path = ROOT / f"build/kubernetes/{request.param}.log"
+        log_path = ROOT / f"build/kubernetes/{name}.log"
         with contextlib.suppress(AssertionError), open(log_path, "w", encoding="utf-8") as log:
             log.write(release.kubectl("get", "pods,pvc,events", "--output=wide"))
             log.write(
@@ -42,15 +45,18 @@ def release(request):
         release.kubectl("delete", "namespace", release.namespace)
 
 
-@pytest.fixture
-def load(release):
+def wait_routed(endpoint):
+    def is_routed():
+        with contextlib.suppress(OSError):
+            return Client(endpoint).call("GET", "/collections")
+
+    wait_for("the Service", is_routed)
+
+
+@contextlib.contextmanager
+def loaded(release):
     with release.endpoint() as endpoint:
-
-        def is_routed():
-            with contextlib.suppress(OSError):
-                return Client(endpoint).call("GET", "/collections")
-
-        wait_for("the Service", is_routed)
+        wait_routed(endpoint)
         Client(endpoint).call(
             "PUT",
             "/collections/test",
@@ -58,6 +64,18 @@ def load(release):
         )
         with contextlib.closing(Load(endpoint)) as load:
             yield load
+
+
+@pytest.fixture(params=["combined", "separate"])
+def release(request):
+    with installed(request.param, {"topology": request.param}) as release:
+        yield release
+
+
+@pytest.fixture
+def load(release):
+    with loaded(release) as load:
+        yield load
 
 
 def test_planned_operations(release, load):
@@ -120,3 +138,106 @@ def test_planned_operations(release, load):
 
     for pod in release.get("pods", "--selector=app.kubernetes.io/name=vectron")["items"]:
         assert pod["status"]["containerStatuses"][0]["restartCount"] == 0, pod["metadata"]["name"]
+
+
+def new_certificates(directory):
+    """Returns a new CA's certificate, and a certificate and key for both kinds of port."""
+
+    def openssl(*args):
+        key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
+        run("openssl", "req", "-x509", *key, *args)
+
+    paths = ca_cert, ca_key, cert, key = [directory / name for name in ("ca", "cak", "crt", "key")]
+    usage = "keyUsage=critical,keyCertSign"
+    openssl("-subj", "/CN=next CA", "-addext", usage, "-keyout", ca_key, "-out", ca_cert)
+    names = "subjectAltName=DNS:node.vectron.internal,DNS:localhost"
+    openssl(
+        *("-subj", "/CN=next", "-addext", names, "-addext", "basicConstraints=CA:FALSE"),
+        *("-CA", ca_cert, "-CAkey", ca_key, "-keyout", key, "-out", cert),
+    )
+    return [path.read_text() for path in paths if path != ca_key]
+
+
+def rotate_ca(release, endpoint, directory):
+    """Replaces the CA of both Secrets, in the steps of the security guide."""
+    ca_cert, cert, key = new_certificates(directory)
+    names = ("vectron-tls", "vectron-node-tls")
+    bundle = ca_cert + "".join(release.secret(name, "ca.crt") for name in names)
+    if endpoint.tls:
+        endpoint.tls.load_verify_locations(cadata=ca_cert)
+    pods = list(release.nodes())
+
+    def reload_counts(kinds):
+        logs = [release.kubectl("logs", pod) for pod in pods]
+        return [log.count(f"loaded the {kind} certificate") for log in logs for kind in kinds]
+
+    def step(files, *kinds):
+        before = reload_counts(kinds)
+        for name in names:
+            release.update_secret(name, files)
+        wait_for("a reload", lambda: all(map(operator.gt, reload_counts(kinds), before)))
+
+    step({"ca.crt": bundle}, "node")
+    step({"tls.crt": cert, "tls.key": key}, "node", "client")
+    step({"ca.crt": ca_cert}, "node")
+
+
+def all_points(endpoint):
+    points, body = {}, {"limit": 1000, "with_vector": True}
+    while True:
+        page = Client(endpoint).call("POST", f"{POINTS}/scroll", body)
+        points |= {point["id"]: point for point in page["points"]}
+        if page["next_page_offset"] is None:
+            return points
+        body["offset"] = page["next_page_offset"]
+
+
+@pytest.fixture
+def bucket(tmp_path):
+    """The URL of a bucket in a MinIO that runs on the cluster's only node."""
+    if not (os.environ.get("VECTRON_KUBE_ROUTABLE") and local_minio.PROGRAM):
+        pytest.skip("needs the local cluster and MinIO")
+    addresses = Release("default").get("nodes")["items"][0]["status"]["addresses"]
+    host = next(each["address"] for each in addresses if each["type"] == "InternalIP")
+    with local_minio.bucket(tmp_path / "minio", host) as url:
+        yield url
+
+
+def test_drill(bucket, tmp_path):
+    """Backs up under load, rotates the CA, destroys the cluster, and restores on a larger one."""
+    keys = local_minio.CREDENTIALS
+    values = {
+        "backup.url": bucket,
+        "backup.existingSecret": "s3",
+        "security.tls.serverName": "localhost",
+    }
+
+    def backup(release, *args):
+        release.kubectl("exec", "service/vectron", "--", "vectron", "backup", *args)
+
+    with installed("drill-original", values, {"s3": keys}) as release:
+        with loaded(release) as load:
+            with load.undisturbed("backup"):
+                wait_for("writes", lambda: len(load.acknowledged) > 100)
+                before_backup = set(load.acknowledged)
+                backup(release, "create", "under-load")
+            with load.undisturbed("rotate the CA"):
+                rotate_ca(release, load.endpoint, tmp_path)
+            with load.undisturbed("reconnect with the new CA"):
+                release.replace_pod("vectron-1")
+        backup(release, "create", "final")
+        with release.endpoint() as endpoint:
+            original = all_points(endpoint)
+        assert original.keys() == set(load.acknowledged)
+
+    with (
+        installed("drill-replacement", values | {"combined.replicas": 4}, {"s3": keys}) as release,
+        release.endpoint() as endpoint,
+    ):
+        wait_routed(endpoint)
+        backup(release, "restore", "under-load")
+        restored = all_points(endpoint)
+        assert before_backup <= restored.keys()
+        assert restored == {number: original[number] for number in restored}
+        backup(release, "restore", "final", "--replace")
+        assert all_points(endpoint) == original

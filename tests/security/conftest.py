@@ -37,9 +37,10 @@ def start_cluster(binary, tmp_path):
     """start_cluster(name, node_count, *flags) returns a running cluster and its own Credentials."""
     clusters = []
 
-    def start(name, node_count, *flags):
+    def start(name, node_count, *flags, env=None):
         files = Credentials(binary, tmp_path / f"{name}-credentials")
-        clusters.append(local_cluster.Cluster(binary, tmp_path / name, flags, files.environment()))
+        env = files.environment() | (env or {})
+        clusters.append(local_cluster.Cluster(binary, tmp_path / name, flags, env))
         return clusters[-1].up(node_count), files
 
     yield start

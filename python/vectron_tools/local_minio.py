@@ -1,0 +1,44 @@
+"""Runs MinIO for tests: the program in VECTRON_MINIO, or `minio` on PATH."""
+
+import contextlib
+import http.client
+import os
+import shutil
+import subprocess
+import time
+
+from vectron_tools import local_cluster, vectron_process
+
+PROGRAM = os.environ.get("VECTRON_MINIO") or shutil.which("minio")
+USER, PASSWORD = "backup-user", "correct/horse+battery"
+CREDENTIALS = {"AWS_ACCESS_KEY_ID": USER, "AWS_SECRET_ACCESS_KEY": PASSWORD}
+
+
+def _is_ready(address):
+    with contextlib.closing(http.client.HTTPConnection(address, timeout=5)) as connection:
+        try:
+            connection.request("GET", "/minio/health/cluster")
+            return connection.getresponse().status == 200
+        except OSError:
+            return False
+
+
+@contextlib.contextmanager
+def bucket(directory, host="127.0.0.1"):
+    """Runs MinIO with one bucket, and yields its backup target URL. Servers need CREDENTIALS."""
+    (directory / "data/bucket").mkdir(parents=True)
+    address = f"{host}:{local_cluster.free_ports(1)[0]}"
+    env = {"MINIO_ROOT_USER": USER, "MINIO_ROOT_PASSWORD": PASSWORD, "HOME": str(directory)}
+    env |= {"MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CI_CD": "1"}
+    command = [PROGRAM, "server", "--quiet", "--address", address, directory / "data"]
+    process = subprocess.Popen(command, env=os.environ | env)
+    try:
+        deadline = time.monotonic() + 120
+        while not _is_ready(address):
+            if process.poll() is not None or time.monotonic() > deadline:
+                raise vectron_process.ServerFailed("MinIO did not start")
+            time.sleep(0.1)
+        yield f"s3://bucket/a/prefix?endpoint=http://{address}"
+    finally:
+        process.kill()
+        process.wait(30)
