@@ -12,6 +12,7 @@
 #include <utility>
 
 #include "base/budget.h"
+#include "base/random.h"
 #include "base/texmex.h"
 #include "index/testing/fixtures.h"
 #include "index/vector_index.h"
@@ -281,6 +282,35 @@ TEST(Index, CreateErrorNamesInvalidOption) {
               HasSubstr("quantization"));
 }
 
+// The true neighbors here have a similarity below 0.5, which is what the code of a zero vector
+// would score if it were taken for a unit vector.
+TEST(Index, ZeroVectorsScoreZeroAndDisplaceNoNeighbors) {
+  constexpr size_t kDimension = 64;
+  Random random(5);
+  const auto random_vector = [&] {
+    std::vector<float> vector(kDimension);
+    for (float& value : vector) value = static_cast<float>(random.Below(2001)) - 1000;
+    return vector;
+  };
+  const std::vector<float> zero(kDimension);
+  Vectors vectors;
+  for (size_t i = 0; i < 1'500; ++i) vectors.push_back(i % 5 == 0 ? zero : random_vector());
+  Vectors queries;
+  for (size_t i = 0; i < 20; ++i) queries.push_back(random_vector());
+  for (const Quantization quantization : {Quantization::kNone, Quantization::kSq8}) {
+    const auto index = MakeIndex(OptionsOf(kDimension, Metric::kCosine, quantization));
+    PutAll(*index, vectors);
+    LinkAll(*index);
+    EXPECT_GT(RecallAt10(*index, queries, 200), 0.85);
+    EXPECT_EQ(*index->Distance(queries[0], 0), 1);
+    SearchOptions options;
+    options.k = 5;
+    const std::vector<Hit> hits = SearchOrDie(*index, zero, options);
+    ASSERT_EQ(hits.size(), 5u);
+    for (const Hit& hit : hits) EXPECT_EQ(hit.distance, 1);
+  }
+}
+
 TEST(Index, ErrorDescribesInvalidVector) {
   const auto index = MakeIndex(OptionsOf(3, Metric::kCosine));
   const auto error_of = [&](const std::vector<float>& vector) {
@@ -290,8 +320,6 @@ TEST(Index, ErrorDescribesInvalidVector) {
   EXPECT_THAT(error_of({1, 2}), HasSubstr("the vector has 2 dimensions, not 3"));
   EXPECT_THAT(error_of({1, kNan, 2}), HasSubstr("component 1 of the vector is not finite"));
   EXPECT_THAT(error_of({0, 1, -kInfinity}), HasSubstr("component 2 of the vector is not finite"));
-  EXPECT_THAT(error_of({0, -0.0f, 0}),
-              HasSubstr("all zeros, so its cosine similarity is undefined"));
   const auto search = index->Search(std::vector<float>{1, 2}, {});
   EXPECT_THAT(std::string(search.status().message()), HasSubstr("the query has 2 dimensions"));
 }
@@ -302,7 +330,7 @@ TEST(Index, RejectedVectorLeavesIndexUnchanged) {
   LinkAll(*index);
   const std::vector<float> query = {1, 2, 3};
   const auto before = SearchOrDie(*index, query, {});
-  for (const auto& vector : Vectors{{1, 2}, {1, kNan, 2}, {0, 0, 0}}) {
+  for (const auto& vector : Vectors{{1, 2}, {1, kNan, 2}}) {
     EXPECT_FALSE(index->Put(vector, 0).ok());
   }
   EXPECT_EQ(index->Stats().live_count, 100u);
@@ -353,14 +381,13 @@ TEST(Index, RaisesEfToK) {
 
 TEST(Index, RejectsInvalidVectors) {
   const auto index = MakeIndex(OptionsOf(3, Metric::kCosine));
-  const Vectors bad = {{}, {1, 2}, {1, 2, 3, 4}, {1, kNan, 2}, {kInfinity, 0, 0}, {0, -0.0f, 0}};
+  const Vectors bad = {{}, {1, 2}, {1, 2, 3, 4}, {1, kNan, 2}, {kInfinity, 0, 0}};
   for (const auto& vector : bad) {
     EXPECT_EQ(ReasonOf(index->Put(vector, 0).status()), Reason::kInvalidArgument);
     EXPECT_EQ(ReasonOf(index->Search(vector, {}).status()), Reason::kInvalidArgument);
     EXPECT_EQ(ReasonOf(index->Distance(vector, 0).status()), Reason::kInvalidArgument);
   }
   EXPECT_EQ(index->Stats().slot_count, 0u);
-  // The zero vector is valid for metrics other than cosine.
   EXPECT_TRUE(MakeIndex(OptionsOf(3, Metric::kL2))->Put(std::vector<float>{0, 0, 0}, 0).ok());
   SearchOptions none;
   none.k = 0;

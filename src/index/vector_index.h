@@ -159,8 +159,8 @@ class VectorIndex {
 
   virtual const IndexOptions& options() const = 0;
 
-  // Stores `vector` in a free slot. It must have `dimension` finite components, not all zero for
-  // cosine. `label` is an opaque value that is returned in hits and saved in checkpoints. Returns
+  // Stores `vector` in a free slot. It must have `dimension` finite components.
+  // `label` is an opaque value that is returned in hits and saved in checkpoints. Returns
   // INVALID_ARGUMENT for an invalid vector, OVERLOADED if out of slots or memory, or DISK_FULL.
   virtual StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) = 0;
 

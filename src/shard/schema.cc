@@ -39,18 +39,10 @@ Status CheckVector(const VectorConfig& config, const NamedVector& vector) {
                                        values.size(), config.dimension));
   }
   bool finite = true;
-  bool zero = true;
-  for (const float value : values) {
-    finite = finite && std::isfinite(value);
-    zero = zero && value == 0;
-  }
+  for (const float value : values) finite = finite && std::isfinite(value);
   if (!finite) {
     return InvalidArgument(
         fmt::format("vector \"{}\" has a value that is not finite", config.name));
-  }
-  if (zero && config.metric == Metric::kCosine) {
-    return InvalidArgument(fmt::format(
-        "vector \"{}\" is all zero, so its cosine similarity is undefined", config.name));
   }
   return OkStatus();
 }

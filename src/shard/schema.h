@@ -26,9 +26,9 @@ class Schema {
   // Like Find, but returns INVALID_ARGUMENT, listing the available names, if it does not exist.
   StatusOr<size_t> Require(std::string_view name) const;
 
-  // Checks the point's vectors: known names, correct dimensions, ascending sparse indices, finite
-  // values, and no zero vector with cosine. The proposer has already validated the point. Checking
-  // again keeps a faulty proposer from stopping all replicas.
+  // Checks the point's vectors: known names, correct dimensions, ascending sparse indices, and
+  // finite values. The proposer has already validated the point. Checking again keeps a faulty
+  // proposer from stopping all replicas.
   Status Check(const Point& point) const;
 
  private:

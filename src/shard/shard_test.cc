@@ -423,7 +423,6 @@ TEST_F(ShardTest, WrongVectorsInALogEntryAreAnApplicationError) {
   };
   EXPECT_THAT(write_invalid({{"", {1, 2}}}), HasSubstr("has 2 dimensions, not 8"));
   EXPECT_THAT(write_invalid({{"other", {1, 2}}}), HasSubstr("there is no vector \"other\""));
-  EXPECT_THAT(write_invalid({Small(0, 0, 0)}), HasSubstr("all zero"));
   EXPECT_THAT(write_invalid({Small(1, NAN, 0)}), HasSubstr("not finite"));
   EXPECT_THAT(write_invalid({Small(1, 0, 0), Small(1, 0, 0)}), HasSubstr("given twice"));
   EXPECT_EQ(shard_->Stats().point_count, 0u);

@@ -146,7 +146,8 @@ float MultiIndex::Distance(std::span<const float> query, std::span<const float> 
   const size_t size = options_.dimension;
   const bool is_cosine = options_.metric == Metric::kCosine;
   const auto length_of = [&](const float* vector) {
-    return is_cosine ? std::sqrt(Product(vector, vector, size)) : 1;
+    const float length = is_cosine ? std::sqrt(Product(vector, vector, size)) : 1;
+    return length == 0 ? 1 : length;  // A zero vector scores 0.
   };
   std::vector<float> lengths;
   for (size_t j = 0; j < vectors.size(); j += size)

@@ -267,8 +267,9 @@ std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) co
   const auto add_one = [&](const QueryVector& vector, float scale, std::vector<float>* sum) {
     double square = 0;
     for (const float value : vector.values) square += double{value} * value;
-    const float factor =
-        metric == Metric::kCosine ? static_cast<float>(scale / std::sqrt(square)) : scale;
+    const float factor = metric == Metric::kCosine && square > 0
+                             ? static_cast<float>(scale / std::sqrt(square))
+                             : scale;
     for (size_t i = 0; i < dimension; ++i) (*sum)[i] += factor * vector.values[i];
   };
   const auto add = [&](const std::vector<QueryVector>& group, float scale,
