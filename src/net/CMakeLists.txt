@@ -20,6 +20,7 @@ vectron_library(vectron_net
     grpc/server_call.cc
     grpc/status.cc
     host_port.cc
+    inflate.cc
     listener.cc
     stream.cc
     timer.cc
@@ -27,7 +28,7 @@ vectron_library(vectron_net
     x509.cc
   DEPS vectron_base gRPC::grpc++ protobuf::libprotobuf vectron_nghttp2
   PRIVATE_DEPS vectron_proto_grpc vectron_proto_status absl::strings absl::synchronization
-               Boost::headers OpenSSL::SSL)
+               Boost::headers OpenSSL::SSL ZLIB::ZLIB)
 if(VECTRON_SANITIZE MATCHES thread AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   # ThreadSanitizer does not model Asio's memory fences, but it does see the locks next to them.
   target_compile_options(vectron_net PRIVATE -Wno-tsan)
@@ -41,8 +42,8 @@ vectron_library(vectron_net_http
   PRIVATE_DEPS vectron_curl)
 
 vectron_test(net_test
-  SOURCES event_loop_test.cc listener_test.cc
-  DEPS vectron_net)
+  SOURCES event_loop_test.cc inflate_test.cc listener_test.cc
+  DEPS vectron_net ZLIB::ZLIB)
 
 vectron_test(grpc_server_test
   OPTIMIZED
