@@ -70,11 +70,13 @@ void ToProto(const CollectionSettings& settings, pb::CollectionSettings* out) {
     if (vector.kind != VectorKind::kDense) v->set_kind(static_cast<uint32_t>(vector.kind));
     v->set_idf_weighting(vector.idf_weighting);
     v->set_on_disk(vector.on_disk);
+    v->set_datatype(static_cast<uint32_t>(vector.datatype));
   }
   out->set_shard_count(config.shard_count);
   out->set_replication_factor(config.replication_factor);
   out->set_metadata(settings.attributes.metadata);
   out->set_strict_mode(settings.attributes.strict_mode);
+  out->set_tuning_hints(settings.attributes.tuning_hints);
 }
 
 StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in) {
@@ -94,11 +96,14 @@ StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in) {
     if (v.kind() != 0) vector.kind = static_cast<VectorKind>(v.kind());
     vector.idf_weighting = v.idf_weighting();
     vector.on_disk = v.on_disk();
+    if (v.datatype() > static_cast<uint32_t>(Datatype::kUint8)) return Malformed("datatype");
+    vector.datatype = static_cast<Datatype>(v.datatype());
     vector.hnsw = {v.hnsw_m(), v.hnsw_ef_construction(), v.hnsw_ef_search()};
   }
   config.shard_count = in.shard_count();
   config.replication_factor = in.replication_factor();
-  return CollectionSettings{std::move(config), {in.metadata(), in.strict_mode()}};
+  return CollectionSettings{std::move(config),
+                            {in.metadata(), in.strict_mode(), in.tuning_hints()}};
 }
 
 void ToProto(const ShardReplica& replica, pb::Replica* out) {

@@ -62,6 +62,8 @@ inline constexpr size_t kCollectionAttributesBytesMax = 64 << 10;
 struct CollectionAttributes {
   std::string metadata;     // User-defined metadata.
   std::string strict_mode;  // Request limits. See gateway/strict_mode.h.
+  // Settings that have no effect and are only shown again. See api/rest/dialect/tuning_hints.h.
+  std::string tuning_hints = {};
 
   bool operator==(const CollectionAttributes&) const = default;
 };

@@ -16,6 +16,7 @@
 #include "gateway/core.h"
 #include "gateway/memory_bytes.h"
 #include "gateway/retry.h"
+#include "model/vector_values.h"
 
 namespace vectron::gateway {
 
@@ -62,6 +63,8 @@ struct OperationBase {
   size_t BytesToSplit() const { return 0; }
   size_t BytesPerShard() const { return 0; }
   size_t BytesPerRemoteShard() const { return 0; }
+  // Rejects a valid request that the cluster version does not allow yet.
+  Status CheckFeatures(const CollectionView&) const { return OkStatus(); }
 };
 
 using ShardPointers = std::vector<const cluster::ShardInfo*>;
@@ -110,7 +113,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
                             !ValidateCollectionName(op_.collection).ok();
       if (is_final) return op_.Fail(core_, std::move(rejection));
     } else if (resolved.is_usable) {
-      rejection = Validate(*resolved.collection.info);
+      rejection = Validate(resolved.collection);
       stamp_ = resolved.stamp;
       if (rejection.ok()) return Begin(std::move(resolved.collection));
     } else if (resolved.collection) {
@@ -139,9 +142,10 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
 
   CatalogSnapshot& catalog() { return *op_.options.catalog; }
 
-  Status Validate(const cluster::CollectionInfo& info) {
+  Status Validate(const CollectionView& collection) {
     const BudgetScope scope(memory_.budget());
-    return op_.Validate(info, core_.limits());
+    VECTRON_RETURN_IF_ERROR(op_.Validate(*collection.info, core_.limits()));
+    return op_.CheckFeatures(collection);
   }
 
   Status MetadataChanged() const {
@@ -420,7 +424,25 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       catalog().Confirm(op_.collection);
       if (any_outdated && ResendFenced(leaves)) return;
     }
+    if (op_.options.normalize_cosine) {
+      for (PartType* part : leaves) {
+        if (part->outcome.ok()) NormalizeRecords(part->collection->config, *part->outcome);
+      }
+    }
     op_.Finish(core_, leaves);
+  }
+
+  static void NormalizeRecords([[maybe_unused]] const CollectionConfig& config,
+                               [[maybe_unused]] Response& response) {
+    if constexpr (requires { response.results; }) {
+      for (auto& hits : response.results) {
+        for (ScoredRecord& hit : hits) NormalizeCosineVectors(config, &hit.record.vectors);
+      }
+    } else if constexpr (requires { response.records; }) {
+      for (Record& record : response.records) NormalizeCosineVectors(config, &record.vectors);
+    } else if constexpr (requires { response.page; }) {
+      for (Record& record : response.page.records) NormalizeCosineVectors(config, &record.vectors);
+    }
   }
 
   void Restart(const std::vector<PartType*>& leaves) {

@@ -19,6 +19,7 @@
 #include "gateway/strict_mode.h"
 #include "gateway/write_request.h"
 #include "model/cluster_version.h"
+#include "model/vector_values.h"
 
 namespace vectron::gateway {
 namespace {
@@ -133,14 +134,41 @@ class GatewayImpl final : public Gateway {
     return view;
   }
 
-  // An older gateway would reject every request to a collection with a limit that it does not know.
-  Status CheckStrictMode(const std::string& json) {
-    VECTRON_ASSIGN_OR_RETURN(const StrictMode mode, ParseStrictMode(json));
-    if (!mode.read_rate_limit.has_value() && !mode.write_rate_limit.has_value()) return OkStatus();
+  // Rejects settings that an older node would misread. For example, an older gateway would reject
+  // every request to a collection with a limit that it does not know. Tuning hints have no effect,
+  // so they are dropped instead.
+  Status GateSettings(cluster::CollectionSettings* settings) {
+    VECTRON_ASSIGN_OR_RETURN(const StrictMode mode,
+                             ParseStrictMode(settings->attributes.strict_mode));
+    std::vector<Feature> used;
+    if (mode.read_rate_limit.has_value() || mode.write_rate_limit.has_value()) {
+      used.push_back(feature::kRateLimits);
+    }
+    if (mode.HasDataLimits()) used.push_back(feature::kDataLimits);
+    if (settings->config.vectors.empty()) used.push_back(feature::kPayloadOnlyCollections);
+    for (const VectorConfig& vector : settings->config.vectors) {
+      if (vector.datatype != Datatype::kFloat32) used.push_back(feature::kDatatypes);
+    }
+    std::string& hints = settings->attributes.tuning_hints;
+    if (used.empty() && hints.empty()) return OkStatus();
     const cluster::ClusterMapPtr map = core_.routing().Map();
     if (map == nullptr)
       return MakeError(Reason::kUnavailable, "the cluster version is not known yet");
-    return RequireFeature(feature::kRateLimits, map->cluster_version);
+    if (!IsEnabled(feature::kTuningHints, map->cluster_version)) hints.clear();
+    for (const Feature& each : used) {
+      VECTRON_RETURN_IF_ERROR(RequireFeature(each, map->cluster_version));
+    }
+    return OkStatus();
+  }
+
+  // Whether the cached map has a strict mode limit on the size of the collection.
+  bool HasSizeLimit(std::string_view collection) {
+    cluster::ClusterMapPtr map = core_.routing().Map();
+    if (map == nullptr) return false;
+    const CollectionView view = FindCollectionInMap(std::move(map), collection);
+    if (!view || view->attributes.strict_mode.empty()) return false;
+    const StatusOr<StrictMode> mode = ParseStrictMode(view->attributes.strict_mode);
+    return mode.ok() && mode->enabled.value_or(false) && mode->LimitsGrowth();
   }
 
   Gateway* StagesOf(const RequestOptions& options) {
@@ -178,7 +206,7 @@ void GatewayImpl::CreateCollection(cluster::CollectionSettings settings, Deadlin
   auto reply = Metered(Operation::kCreateCollection, std::move(done));
   Status status = ValidateCollectionConfig(settings.config);
   if (status.ok()) status = ValidateNewCollectionName(settings.config.name);
-  if (status.ok()) status = CheckStrictMode(settings.attributes.strict_mode);
+  if (status.ok()) status = GateSettings(&settings);
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
   core_.placement().CreateCollection(
@@ -208,9 +236,8 @@ void GatewayImpl::ChangeCluster(cluster::ClusterChange change, Deadline deadline
   auto reply = Metered(index != nullptr ? Operation::kSetPayloadIndex : Operation::kChangeCluster,
                        std::move(done));
   Status status = NormalizeClusterChange(&change);
-  if (const auto* settings = std::get_if<cluster::ChangeSettings>(&change);
-      settings && status.ok()) {
-    status = CheckStrictMode(settings->to.attributes.strict_mode);
+  if (auto* settings = std::get_if<cluster::ChangeSettings>(&change); settings && status.ok()) {
+    status = GateSettings(&settings->to);
   }
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
@@ -320,8 +347,21 @@ void GatewayImpl::FindCollection(std::string name, RequestOptions options,
 void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions options,
                         Callback<WriteReport> done) {
   options.deadline = WriteDeadline(options.deadline);
-  RunOperation(&core_, WriteOperation(std::move(collection), std::move(op), std::move(options),
-                                      Metered(Operation::kWrite, std::move(done))));
+  const bool needs_count = !WrittenPoints(op).empty() && HasSizeLimit(collection);
+  const Deadline deadline = options.deadline;
+  WriteOperation write(std::move(collection), std::move(op), std::move(options),
+                       Metered(Operation::kWrite, std::move(done)));
+  if (!needs_count) return RunOperation(&core_, std::move(write));
+  // The write enforces the limit, after it is authorized. If the count fails, so will the write.
+  std::string name = write.collection;
+  auto run = [this, write = std::move(write)](const StatusOr<CollectionReport>& report) mutable {
+    if (report.ok()) write.set_stored_point_count(report->stats.point_count);
+    RunOperation(&core_, std::move(write));
+  };
+  RunOperation(&core_,
+               StatsOperation(std::move(name), FilterRef(),
+                              {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
+                              std::move(run)));
 }
 
 void GatewayImpl::Search(std::string collection, std::vector<SearchQuery> queries, Select select,

@@ -71,6 +71,8 @@ struct RequestOptions {
   // If not null, a query sends its stages to this wrapper of the gateway, which may restrict them.
   // Must remain valid until the callback runs.
   Gateway* stages = nullptr;
+  // Reads return cosine vectors with unit length, as Qdrant does, instead of as they were written.
+  bool normalize_cosine = false;
 };
 
 // The result of a write. If every shard applied it, `status` is OK and the lists are empty.

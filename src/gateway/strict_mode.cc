@@ -10,6 +10,7 @@
 
 #include "model/payload/filter.h"
 #include "model/payload/json_writer.h"
+#include "model/vector_values.h"
 
 namespace vectron::gateway {
 namespace {
@@ -33,14 +34,24 @@ constexpr std::pair<std::string_view, std::optional<uint64_t> StrictMode::*> kNu
     {"max_payload_index_count", &StrictMode::max_payload_index_count},
     {"read_rate_limit", &StrictMode::read_rate_limit},
     {"write_rate_limit", &StrictMode::write_rate_limit},
+    {"max_resident_memory_percent", &StrictMode::max_resident_memory_percent},
+    {"max_points_count", &StrictMode::max_points_count},
+    {"max_collection_vector_size_bytes", &StrictMode::max_collection_vector_size_bytes},
 };
 constexpr std::string_view kOversampling = "search_max_oversampling";
-constexpr std::string_view kUnsupportedLimits[] = {"max_collection_vector_size_bytes",
-                                                   "max_collection_payload_size_bytes",
-                                                   "max_points_count",
-                                                   "max_resident_memory_percent",
-                                                   "multivector_config",
-                                                   "sparse_config"};
+// Shards do not track the size of their payloads.
+constexpr std::string_view kUnsupportedLimit = "max_collection_payload_size_bytes";
+
+// A field of the form {VECTOR_NAME: {LIMIT: number}, ...}.
+struct VectorLimitsField {
+  std::string_view name;
+  std::string_view limit;
+  StrictMode::VectorLimits StrictMode::*member;
+};
+constexpr VectorLimitsField kVectorLimits[] = {
+    {"multivector_config", "max_vectors", &StrictMode::multivector_config},
+    {"sparse_config", "max_length", &StrictMode::sparse_config},
+};
 
 using Value = simdjson::dom::element;
 
@@ -63,6 +74,28 @@ bool ReadInto(const Fields& fields, std::string_view name, Value value, StrictMo
   return false;
 }
 
+Status ReadVectorLimits(const VectorLimitsField& field, Value value, StrictMode* mode) {
+  const auto malformed = [&] {
+    return InvalidArgument(fmt::format(
+        R"(strict_mode_config.{}: expected {{"<vector name>": {{"{}": <positive integer>}}}})",
+        field.name, field.limit));
+  };
+  simdjson::dom::object vectors;
+  if (value.get(vectors) != simdjson::SUCCESS) return malformed();
+  std::map<std::string, uint64_t>& limits = (mode->*field.member).emplace();
+  for (const auto vector : vectors) {
+    simdjson::dom::object members;
+    if (vector.value.get(members) != simdjson::SUCCESS) return malformed();
+    for (const auto member : members) {
+      if (std::string_view(member.key) != field.limit) return malformed();
+      if (member.value.is_null()) continue;
+      uint64_t& limit = limits[std::string(vector.key)];
+      if (member.value.get(limit) != simdjson::SUCCESS || limit == 0) return malformed();
+    }
+  }
+  return OkStatus();
+}
+
 Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
   const bool is_null = value.is_null();  // Null is treated as absent.
   Status status;
@@ -78,8 +111,10 @@ Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
     if (value.get(mode->search_max_oversampling.emplace()) == simdjson::SUCCESS) return OkStatus();
     return InvalidArgument(fmt::format("strict_mode_config.{}: expected a number", name));
   }
-  const bool is_known = std::find(std::begin(kUnsupportedLimits), std::end(kUnsupportedLimits),
-                                  name) != std::end(kUnsupportedLimits);
+  for (const VectorLimitsField& field : kVectorLimits) {
+    if (name == field.name) return is_null ? OkStatus() : ReadVectorLimits(field, value, mode);
+  }
+  const bool is_known = name == kUnsupportedLimit;
   if (is_known && is_null) return OkStatus();
   return is_known ? MakeError(Reason::kUnsupported,
                               fmt::format("strict_mode_config.{} is not supported", name))
@@ -163,6 +198,14 @@ std::string WriteStrictMode(const StrictMode& mode) {
   }
   if (mode.search_max_oversampling.has_value()) {
     json.Key(kOversampling).Value(*mode.search_max_oversampling);
+  }
+  for (const VectorLimitsField& field : kVectorLimits) {
+    if (!(mode.*field.member).has_value()) continue;
+    json.Key(field.name).Begin('{');
+    for (const auto& [vector, limit] : *(mode.*field.member)) {
+      json.Key(vector).Begin('{').Key(field.limit).Value(limit).End('}');
+    }
+    json.End('}');
   }
   json.End('}');
   return out;
@@ -305,7 +348,45 @@ Status StrictModeCheck::Groups(const GroupQuery& query) const {
       fmt::format("Index of type \"{}\" found for \"{}\". {}", type, path, kHelp));
 }
 
+Status StrictModeCheck::VectorSize(const NamedVector& vector) const {
+  const auto check = [&](const StrictMode::VectorLimits& limits, uint64_t size,
+                         std::string_view unit) {
+    if (!limits.has_value()) return OkStatus();
+    const auto limit = limits->find(vector.name);
+    if (limit == limits->end() || size <= limit->second) return OkStatus();
+    return InvalidArgument(fmt::format("vector '{}' has {} {}, but strict mode allows {}",
+                                       vector.name, size, unit, limit->second));
+  };
+  for (const VectorConfig& config : info_.config.vectors) {
+    if (config.name != vector.name || !config.is_multi()) continue;
+    return check(mode_.multivector_config, vector.values.size() / config.dimension, "vectors");
+  }
+  return check(mode_.sparse_config, vector.indices.size(), "values");
+}
+
+Status StrictModeCheck::Growth(uint64_t point_count) const {
+  const auto check = [](const std::optional<uint64_t>& limit, uint64_t size,
+                        std::string_view name) {
+    if (!limit.has_value() || size < *limit) return OkStatus();
+    return InvalidArgument(
+        fmt::format("the collection has reached the strict mode limit {} of {}; delete points or "
+                    "raise the limit",
+                    name, *limit));
+  };
+  VECTRON_RETURN_IF_ERROR(check(mode_.max_points_count, point_count, "max_points_count"));
+  // An estimate: each point counts as having every dense vector, and one row of each multivector.
+  uint64_t point_bytes = 0;
+  for (const VectorConfig& vector : info_.config.vectors) {
+    point_bytes += vector.dimension * sizeof(float);
+  }
+  return check(mode_.max_collection_vector_size_bytes, point_count * point_bytes,
+               "max_collection_vector_size_bytes");
+}
+
 Status StrictModeCheck::Write(const WriteOp& op) const {
+  for (const Point& point : WrittenPoints(op)) {
+    for (const NamedVector& vector : point.vectors) VECTRON_RETURN_IF_ERROR(VectorSize(vector));
+  }
   if (const auto* upsert = std::get_if<UpsertPoints>(&op)) {
     VECTRON_RETURN_IF_ERROR(Update(upsert->condition));
     return AtMost(mode_.upsert_max_batchsize, upsert->points.size(), "upsert limit");

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <map>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -35,6 +36,24 @@ struct StrictMode {
   std::optional<bool> unindexed_filtering_retrieve;
   std::optional<bool> unindexed_filtering_update;
   std::optional<double> search_max_oversampling;  // Accepted, but has no effect.
+  // Has no effect either. The node's own memory limit throttles writes.
+  std::optional<uint64_t> max_resident_memory_percent;
+  // Once the collection reaches one of these, writes of vectors are rejected.
+  std::optional<uint64_t> max_points_count;
+  std::optional<uint64_t> max_collection_vector_size_bytes;
+  // By vector name: the most vectors in a multivector, and the most values in a sparse vector.
+  using VectorLimits = std::optional<std::map<std::string, uint64_t>>;
+  VectorLimits multivector_config;
+  VectorLimits sparse_config;
+
+  bool LimitsGrowth() const {
+    return max_points_count.has_value() || max_collection_vector_size_bytes.has_value();
+  }
+  // Whether any field that needs feature::kDataLimits is set.
+  bool HasDataLimits() const {
+    return LimitsGrowth() || max_resident_memory_percent.has_value() ||
+           multivector_config.has_value() || sparse_config.has_value();
+  }
 };
 
 // Parses a strict_mode_config object, ignoring null members. An empty string means no limits.
@@ -60,6 +79,8 @@ class StrictModeCheck {
   Status Queries(const std::vector<QueryTree>& queries) const;
   Status Groups(const GroupQuery& query) const;
   Status Write(const WriteOp& op) const;
+  // Checks that a collection of `point_count` points may grow.
+  Status Growth(uint64_t point_count) const;
   Status NewIndex(const std::string& field) const;
 
  private:
@@ -71,6 +92,7 @@ class StrictModeCheck {
   Status FilterWithin(const FilterRef& filter, const std::optional<bool>& allows_unindexed) const;
   Status Indexed(const Filter& filter) const;
   Status Formula(const Expression& term) const;
+  Status VectorSize(const NamedVector& vector) const;
   Status Tree(const QueryTree& tree) const;
 
   const cluster::CollectionInfo& info_;

@@ -82,7 +82,8 @@ TEST_F(StrictModeTest, RejectsInvalidConfig) {
             R"({"enabled":true})");
   EXPECT_THAT(std::string(ParseStrictMode(R"({"max_timeout":-1})").status().message()),
               HasSubstr("max_timeout"));
-  EXPECT_EQ(ReasonOf(ParseStrictMode(R"({"max_points_count":1})").status()), Reason::kUnsupported);
+  EXPECT_EQ(ReasonOf(ParseStrictMode(R"({"max_collection_payload_size_bytes":1})").status()),
+            Reason::kUnsupported);
   EXPECT_EQ(ReasonOf(ParseStrictMode(R"({"write_rate_limit":0})").status()),
             Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(ParseStrictMode(R"({"x":1})").status()), Reason::kInvalidArgument);

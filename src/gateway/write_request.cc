@@ -10,6 +10,7 @@
 #include "gateway/strict_mode.h"
 #include "model/payload/filter_analysis.h"
 #include "model/validation.h"
+#include "model/vector_values.h"
 
 namespace vectron::gateway {
 namespace {
@@ -82,10 +83,21 @@ WriteOperation::WriteOperation(std::string collection, WriteOp op, RequestOption
 Status WriteOperation::Validate(const cluster::CollectionInfo& info, const Limits& limits) const {
   VECTRON_RETURN_IF_ERROR(ValidateSession(options.write_session));
   if (options.origin == RequestOptions::Origin::kClient) {
-    VECTRON_RETURN_IF_ERROR(EnforceStrictMode(
-        info, options, [this](const StrictModeCheck& strict) { return strict.Write(op_); }));
+    VECTRON_RETURN_IF_ERROR(
+        EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) -> Status {
+          VECTRON_RETURN_IF_ERROR(strict.Write(op_));
+          return stored_point_count_.has_value() ? strict.Growth(*stored_point_count_) : OkStatus();
+        }));
   }
   return ValidateWrite(info.config, op_, limits);
+}
+
+// An older replica would reject the log entry that the others apply.
+Status WriteOperation::CheckFeatures(const CollectionView& collection) const {
+  const ClusterVersion version = collection.map->cluster_version;
+  if (IsEnabled(feature::kZeroCosineVectors, version)) return OkStatus();
+  if (!HasZeroCosineVector(collection->config, op_)) return OkStatus();
+  return RequireFeature(feature::kZeroCosineVectors, version);
 }
 
 void WriteOperation::Begin(Core& core, const CollectionView& collection) {
@@ -120,7 +132,9 @@ void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>
     }
   }
   // Send a copy, because the part may be retried.
-  worker.Write({part.Route(), session_, part.input, deadline, not_after}, std::move(done));
+  WriteOp op = part.input;
+  RoundVectors(part.collection->config, &op);
+  worker.Write({part.Route(), session_, std::move(op), deadline, not_after}, std::move(done));
 }
 
 size_t WriteOperation::BytesPerShard() const {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <optional>
 #include <utility>
 #include <vector>
 
@@ -19,6 +20,9 @@ class WriteOperation : public OperationBase {
                  Reply<WriteReport> reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
+  Status CheckFeatures(const CollectionView& collection) const;
+  // Enables the strict mode limits on the size of the collection.
+  void set_stored_point_count(uint64_t count) { stored_point_count_ = count; }
   void Begin(Core& core, const CollectionView& collection);
   WriteOp TakeInput() { return std::move(op_); }
   void RestoreInput(std::vector<WriteOp> pieces);
@@ -32,6 +36,7 @@ class WriteOperation : public OperationBase {
 
  private:
   WriteOp op_;
+  std::optional<uint64_t> stored_point_count_;
   FilterRef condition_;  // The condition of op_, as the client sent it.
   Reply<WriteReport> reply_;
   WriteSession session_;

@@ -25,6 +25,7 @@ vectron_library(vectron_model
     text/text_analyzer.cc
     text/unicode.cc
     validation.cc
+    vector_values.cc
     write_codec.cc
   DEPS vectron_base vectron_proto_internal vectron_proto_model vectron_icu vectron_stemmer
        OpenSSL::Crypto)

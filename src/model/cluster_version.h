@@ -37,6 +37,11 @@ namespace feature {
 inline constexpr Feature kForcedAliasChanges{2, "changing aliases with force=true"};
 inline constexpr Feature kApiKeys{2, "managing API keys"};
 inline constexpr Feature kRateLimits{2, "rate limits in strict mode"};
+inline constexpr Feature kDataLimits{2, "limiting the size of the data in strict mode"};
+inline constexpr Feature kZeroCosineVectors{2, "storing a zero vector with the cosine metric"};
+inline constexpr Feature kPayloadOnlyCollections{2, "a collection without vectors"};
+inline constexpr Feature kDatatypes{2, "a datatype other than float32"};
+inline constexpr Feature kTuningHints{2, "storing tuning hints"};
 inline constexpr Feature kBackups{2, "online backup"};
 
 }  // namespace feature

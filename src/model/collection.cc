@@ -79,6 +79,9 @@ Status ValidateVectorConfig(const VectorConfig& config) {
   if (!config.name.empty()) {
     VECTRON_RETURN_IF_ERROR(ValidateName("vector name", config.name));
   }
+  if (config.datatype > (config.is_sparse() ? Datatype::kFloat32 : Datatype::kUint8)) {
+    return InvalidArgument(fmt::format("vector '{}' has an invalid datatype", config.name));
+  }
   if (config.is_sparse()) return ValidateSparseConfig(config);
   if (config.idf_weighting) {
     return InvalidArgument(
@@ -89,8 +92,9 @@ Status ValidateVectorConfig(const VectorConfig& config) {
         "vector '{}' is a multivector; on_disk is not supported for multivectors", config.name));
   }
   VECTRON_RETURN_IF_ERROR(CheckRange("dimension", config.dimension, 1, kDimensionMax));
-  VECTRON_RETURN_IF_ERROR(CheckRange("hnsw m", config.hnsw.m, 2, 64));
-  VECTRON_RETURN_IF_ERROR(CheckRange("hnsw ef_construction", config.hnsw.ef_construction, 4, 4096));
+  VECTRON_RETURN_IF_ERROR(CheckRange("hnsw m", config.hnsw.m, kHnswMMin, kHnswMMax));
+  VECTRON_RETURN_IF_ERROR(
+      CheckRange("hnsw ef_construction", config.hnsw.ef_construction, 4, kEfConstructionMax));
   return CheckRange("hnsw ef_search", config.hnsw.ef_search, 1, 65'536);
 }
 
@@ -152,8 +156,7 @@ Status CollectionNotFound(std::string_view name) {
 }
 
 Status ValidateVectorConfigs(const std::vector<VectorConfig>& vectors) {
-  if (vectors.empty()) return InvalidArgument("a collection needs at least one vector");
-  VECTRON_RETURN_IF_ERROR(CheckRange("the number of vectors", vectors.size(), 1, kVectorNamesMax));
+  VECTRON_RETURN_IF_ERROR(CheckRange("the number of vectors", vectors.size(), 0, kVectorNamesMax));
   StringSet names;
   for (const VectorConfig& vector : vectors) {
     VECTRON_RETURN_IF_ERROR(ValidateVectorConfig(vector));

@@ -12,7 +12,7 @@ namespace vectron {
 
 enum class Metric : uint8_t {
   kL2 = 1,         // Euclidean distance; a lower score is better.
-  kCosine = 2,     // Cosine similarity; a higher score is better.
+  kCosine = 2,     // Cosine similarity, or 0 if either vector is zero; a higher score is better.
   kDot = 3,        // Inner product; a higher score is better.
   kManhattan = 4,  // Sum of absolute differences; a lower score is better.
 };
@@ -36,6 +36,10 @@ std::string_view QuantizationName(Quantization value);  // "none", "sq8"
 StatusOr<Metric> MetricFromName(std::string_view name);
 StatusOr<Quantization> QuantizationFromName(std::string_view name);
 
+inline constexpr uint32_t kHnswMMin = 2;
+inline constexpr uint32_t kHnswMMax = 64;
+inline constexpr uint32_t kEfConstructionMax = 4096;
+
 struct HnswConfig {
   uint32_t m = 16;  // Maximum neighbors per node above layer 0; layer 0 allows 2m.
   uint32_t ef_construction = 200;
@@ -53,6 +57,10 @@ enum class VectorKind : uint8_t {
   kMulti = 3,
 };
 
+// The values that the components of a dense vector or multivector can have. Written values are
+// rounded to the datatype (model/vector_values.h) and then stored like any other floats.
+enum class Datatype : uint8_t { kFloat32 = 0, kFloat16 = 1, kUint8 = 2 };
+
 struct VectorConfig {
   std::string name;        // Empty for the default vector, which is dense.
   uint32_t dimension = 0;  // 0 for sparse vectors.
@@ -65,6 +73,7 @@ struct VectorConfig {
   // Dense vectors only. Keeps the values in a memory-mapped file instead of in memory. Not
   // supported for kMulti.
   bool on_disk = false;
+  Datatype datatype = Datatype::kFloat32;
 
   bool is_sparse() const { return kind == VectorKind::kSparse; }
   bool is_multi() const { return kind == VectorKind::kMulti; }

@@ -11,6 +11,7 @@
 #include "base/budget.h"
 #include "base/json_object.h"
 #include "model/payload/filter.h"
+#include "model/vector_values.h"
 
 namespace vectron {
 namespace {
@@ -44,11 +45,6 @@ float SquaredNorm(std::span<const float> values) {
   float total = (sum[0] + sum[1]) + (sum[2] + sum[3]);
   for (; i < values.size(); ++i) total += values[i] * values[i];
   return total;
-}
-
-// Compares each component, because the squares of tiny values underflow to zero.
-bool IsZero(std::span<const float> values) {
-  return std::all_of(values.begin(), values.end(), [](float x) { return x == 0; });
 }
 
 Status LimitExceeded(std::string_view what, uint64_t value, uint64_t max) {
@@ -87,12 +83,15 @@ Status ValidateDense(const VectorConfig& config, std::span<const float> values) 
     return InvalidArgument(
         fmt::format("dimension {}, expected {}", values.size(), config.dimension));
   }
-  const float squared_norm = SquaredNorm(values);
-  // The negated comparison also rejects NaN.
-  if (!(squared_norm < kSquaredNormMax)) return InvalidNormError(values);
-  if (config.metric == Metric::kCosine && squared_norm < std::numeric_limits<float>::min() &&
-      IsZero(values)) {
-    return InvalidArgument("a zero vector is not allowed with the cosine metric");
+  // NaN fails the comparison too.
+  return SquaredNorm(values) < kSquaredNormMax ? OkStatus() : InvalidNormError(values);
+}
+
+// Only stored vectors are rounded to the datatype, so this does not apply to queries.
+Status ValidateDatatype(const VectorConfig& config, std::span<const float> values) {
+  for (size_t i = 0; config.datatype == Datatype::kFloat16 && i < values.size(); ++i) {
+    if (std::abs(values[i]) < kFloat16Overflow) continue;
+    return InvalidArgument(fmt::format("component {} is too large for float16", i));
   }
   return OkStatus();
 }
@@ -124,7 +123,7 @@ std::string VectorNames(const CollectionConfig& config) {
   for (const VectorConfig& vector : config.vectors) {
     names += fmt::format("{}'{}'", names.empty() ? "" : ", ", vector.name);
   }
-  return names;
+  return names.empty() ? "none" : names;
 }
 
 const NamedVector* FindVector(const Point& point, std::string_view name) {
@@ -153,6 +152,7 @@ Status ValidateVectors(const CollectionConfig& config, const Point& point) {
       return InvalidArgument(fmt::format("{} is given twice", VectorLabel(vector.name)));
     }
     Status status = ValidateValues(*expected, vector.values, vector.indices);
+    if (status.ok()) status = ValidateDatatype(*expected, vector.values);
     if (status.ok() && vector.vector_count > 0) {
       status = ValidateVectorCount(*expected, vector);
     }

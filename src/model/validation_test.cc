@@ -9,7 +9,6 @@
 namespace vectron {
 namespace {
 
-using ::testing::AllOf;
 using ::testing::HasSubstr;
 using ::testing::StartsWith;
 
@@ -76,10 +75,16 @@ TEST(ValidationTest, RejectsVectorsWhoseDistancesWouldOverflow) {
   EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kL2), {9e18f, 0, 0, 0}).ok());
 }
 
-TEST(ValidationTest, RejectsZeroVectorOnlyForCosine) {
-  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(OneVector(Metric::kCosine), {0, 0, 0, 0})),
-              AllOf(StartsWith("point 42 (id 1000): vector: a zero vector is not allowed"),
-                    HasSubstr("cosine")));
+TEST(ValidationTest, RejectsComponentsThatOverflowFloat16) {
+  CollectionConfig config = OneVector(Metric::kL2);
+  config.vectors[0].datatype = Datatype::kFloat16;
+  EXPECT_TRUE(ValidateUpsertEndingWith(config, {0, -65'519, 0, 0}).ok());
+  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(config, {0, -65'520, 0, 0})),
+              HasSubstr("component 1 is too large for float16"));
+}
+
+TEST(ValidationTest, AcceptsZeroAndTinyVectors) {
+  EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kCosine), {0, 0, 0, 0}).ok());
   // The squares of these values underflow to zero in float32.
   for (const float tiny : {1e-30f, -std::numeric_limits<float>::denorm_min()}) {
     EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kCosine), {tiny, 0, 0, 0}).ok()) << tiny;

@@ -311,6 +311,7 @@ Status CheckAttribute(std::string_view what, std::string_view json) {
 
 Status CheckAttributes(const cluster::CollectionAttributes& attributes) {
   VECTRON_RETURN_IF_ERROR(CheckAttribute("metadata", attributes.metadata));
+  VECTRON_RETURN_IF_ERROR(CheckAttribute("tuning hints", attributes.tuning_hints));
   return CheckAttribute("strict_mode_config", attributes.strict_mode);
 }
 

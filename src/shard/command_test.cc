@@ -172,7 +172,7 @@ TEST(CommandTest, InvalidDescriptionIsCorruption) {
   };
   EXPECT_EQ(reason(SomeDescription()), Reason::kNone);
   for (const auto& corruption : std::vector<std::function<void(Description*)>>{
-           [](Description* d) { d->vectors.clear(); },
+           [](Description* d) { d->vectors[0].datatype = static_cast<Datatype>(77); },
            [](Description* d) { d->vectors[0].dimension = 0; },
            [](Description* d) { d->vectors[0].name = "other"; },
            [](Description* d) { d->vectors[0].metric = static_cast<Metric>(77); },

@@ -40,6 +40,7 @@ void EncodeDescription(const Description& description, pb::ShardDescription* out
     if (config.kind != VectorKind::kDense) vector->set_kind(static_cast<uint32_t>(config.kind));
     vector->set_idf_weighting(config.idf_weighting);
     vector->set_on_disk(config.on_disk);
+    vector->set_datatype(static_cast<uint32_t>(config.datatype));
   }
   out->set_first(description.range.first);
   out->set_last(description.range.last);
@@ -72,6 +73,7 @@ StatusOr<Description> DecodeDescription(const pb::ShardDescription& message) {
     if (vector.kind() != 0) config.kind = static_cast<VectorKind>(vector.kind());
     config.idf_weighting = vector.idf_weighting();
     config.on_disk = vector.on_disk();
+    config.datatype = static_cast<Datatype>(vector.datatype());
   }
   description.range = {message.first(), message.last()};
   description.version = message.version();

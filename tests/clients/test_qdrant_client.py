@@ -386,8 +386,9 @@ def test_cosine_scores_are_similarities(client, make_collection):
     hits = client.query_points(name, query=[0.0, 1.0], with_vectors=True).points
     assert [hit.id for hit in hits] == [2, 1]
     assert [hit.score for hit in hits] == pytest.approx([1.0, 0.8], abs=1e-6)
-    # Vectors are returned as stored, whereas Qdrant normalizes them.
-    assert [hit.vector for hit in hits] == [[0.0, 2.0], [3.0, 4.0]]
+    assert [hit.vector for hit in hits] == [[0.0, 1.0], [0.6, 0.8]]
+    assert client.retrieve(name, [1], with_vectors=True)[0].vector == [0.6, 0.8]
+    assert client.scroll(name, with_vectors=True)[0][0].vector == [0.6, 0.8]
 
 
 def test_named_vectors(client, make_collection):
@@ -534,9 +535,10 @@ def expect_error(call, *args, **kwargs):
 def test_unsupported_features_are_named_in_the_error(client, filled, make_collection):
     code, text = expect_error(
         make_collection,
-        models.VectorParams(size=2, distance=models.Distance.DOT, datatype=models.Datatype.FLOAT16),
+        models.VectorParams(size=2, distance=models.Distance.DOT),
+        sharding_method=models.ShardingMethod.CUSTOM,
     )
-    assert code == 400 and "float32" in text
+    assert code == 400 and "sharding_method" in text
     code, text = expect_error(client.create_full_snapshot)
     assert code == 400 and "/snapshots is not supported" in text
 

@@ -69,7 +69,8 @@ def source(binary, tmp_path_factory):
 def fill(server):
     vectors = {
         name: {
-            key: params[key] for key in ("size", "distance", "multivector_config") & params.keys()
+            key: params[key]
+            for key in ("size", "distance", "datatype", "multivector_config") & params.keys()
         }
         for name, params in QDRANT_CONFIG["params"]["vectors"].items()
     }
@@ -132,7 +133,7 @@ def test_interrupted_migration_copies_everything(tool, shared_server, source):
     assert written == {"docs": 30, "plain": 12}
     for name in written:
         assert stored_points(shared_server, name) == stored_points(source, name)
-    for warning in ("m 0", "m 128", "binary quantization", "float16"):
+    for warning in ("m 0", "m 128", "binary quantization"):
         assert warning in first.stderr
 
     info = rest(shared_server, "GET", "/collections/current")
@@ -149,6 +150,7 @@ def test_interrupted_migration_copies_everything(tool, shared_server, source):
         "late": (24, 64),
     }
     assert params["vectors"]["text"]["on_disk"] and params["shard_number"] == 2
+    assert params["vectors"]["text"]["datatype"] == "float16"
     assert params["sparse_vectors"] == {"words": {"modifier": "idf"}}
     assert config["metadata"] == {"owner": "search"}
     limits = config["strict_mode_config"]

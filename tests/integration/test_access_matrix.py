@@ -35,6 +35,7 @@ REST_RULES = {
     "GET /collections": AUTHENTICATED,
     "GET /aliases": AUTHENTICATED,
     "GET /metrics": READ_CLUSTER,
+    "GET /telemetry": READ_CLUSTER,
     "GET /cluster": READ_CLUSTER,
     "GET ~/cluster": READ_CLUSTER,
     "GET /cluster/keys": MANAGE_CLUSTER,

@@ -76,11 +76,24 @@ def check_catalog(server, model):
     assert server.http("POST", "/collections/notes/points/query", body)[0] == 400
 
 
+def as_returned(points):
+    """REST returns the cosine vector "text" with unit length."""
+
+    def convert(point):
+        if not isinstance(point["vector"], dict) or "text" not in point["vector"]:
+            return point
+        text = point["vector"]["text"]
+        unit = pytest.approx([value / math.hypot(*text) for value in text], rel=1e-6)
+        return point | {"vector": point["vector"] | {"text": unit}}
+
+    return {key: convert(point) for key, point in points.items()}
+
+
 def check_points(server, model):
     for collection, points in model.points.items():
-        assert scroll(server, collection) == points
+        assert scroll(server, collection) == as_returned(points)
     for alias, collection in model.aliases.items():
-        assert scroll(server, alias) == model.points[collection]
+        assert scroll(server, alias) == as_returned(model.points[collection])
 
 
 def check_filters(server, model):

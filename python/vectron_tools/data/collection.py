@@ -4,7 +4,6 @@ Points use gRPC, because REST accepts no string ids and converts floats to text.
 strict mode and aliases use REST, because Qdrant describes them in the same format.
 """
 
-import functools
 import itertools
 
 import msgspec
@@ -12,7 +11,7 @@ from google.protobuf import json_format
 
 from vectron_tools.data.client import collection_path
 from vectron_tools.data.errors import RequestFailed, TransferError, say
-from vectron_tools.data.points import FLOAT, Multi, Point, Sparse
+from vectron_tools.data.points import Multi, Point, Sparse
 
 _ID_SET_PAGE_SIZE = 10_000
 _EVERYTHING = {"payload": True, "vectors": True}
@@ -71,12 +70,10 @@ def _encode_point(point, message):
             message.vector = vector
 
 
-def _decode_point(record, multi_dimension):
+def _decode_point(record):
     vectors = {}
     if values := record.vector:
-        # Record.vector also holds an unnamed multivector, without the number of its vectors.
-        count = multi_dimension and len(values) // FLOAT.itemsize // multi_dimension
-        vectors[""] = Multi(count, values) if count else values
+        vectors[""] = values
     for vector in record.vectors:
         values = vector.values
         if vector.vector_count:
@@ -196,17 +193,10 @@ class Collection:
             change = "add"
 
     def _decode(self, records):
-        return [_decode_point(record, self._multi_dimension) for record in records]
+        return [_decode_point(record) for record in records]
 
     def _describe(self):
         return self._grpc.call("GetCollection", name=self.name).collection
-
-    @functools.cached_property
-    def _multi_dimension(self):
-        """The dimension of the unnamed vector if it is a multivector, otherwise None."""
-        vectors = json_format.MessageToDict(self._describe().config)["vectors"]
-        unnamed = next((vector for vector in vectors if "name" not in vector), {})
-        return unnamed["dimension"] if unnamed.get("kind") == "VECTOR_KIND_MULTI" else None
 
     def _pages(self, method, first_id, page_size, **fields):
         strict_mode = msgspec.json.decode(self._describe().strict_mode or "{}")

@@ -61,8 +61,13 @@ def _dense_config(name, params, defaults, warn):
     quantization = params.get("quantization_config") or defaults.get("quantization_config")
     if isinstance(quantization, dict) and "scalar" not in quantization:
         warn(f"{label} has {', '.join(quantization)} quantization. Vectron uses 8-bit scalar.")
-    if params.get("datatype") not in (None, "float32"):
-        warn(f"{label} has the datatype {params['datatype']}. Vectron stores it as float32.")
+    if not quantization and defaults.get("quantization") == "Disabled":  # Vectron is the source.
+        config["quantization"] = "QUANTIZATION_NONE"
+    datatype = params.get("datatype")
+    if datatype in ("float16", "uint8"):
+        config["datatype"] = f"DATATYPE_{datatype.upper()}"
+    elif datatype not in (None, "float32"):
+        warn(f"{label} has the datatype {datatype}. Vectron stores it as float32.")
     if params.get("multivector_config"):
         return config | {"kind": "VECTOR_KIND_MULTI"}
     return config | {"on_disk": bool(params.get("on_disk"))}

@@ -78,6 +78,11 @@ StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
   VectorConfig config{.name = message.name(), .dimension = message.dimension()};
   config.idf_weighting = message.idf_weighting();
   config.on_disk = message.on_disk();
+  if (!v1::Datatype_IsValid(message.datatype())) {
+    return InvalidArgument(
+        fmt::format("unknown datatype {}", static_cast<int>(message.datatype())));
+  }
+  config.datatype = static_cast<Datatype>(message.datatype());  // The values are the same.
   if (message.kind() == v1::VECTOR_KIND_SPARSE) {
     config.kind = VectorKind::kSparse;
     config.metric = Metric::kDot;
@@ -112,6 +117,7 @@ void FillVectorConfig(const VectorConfig& config, v1::VectorConfig* out) {
                                     : v1::VECTOR_KIND_DENSE);
   out->set_idf_weighting(config.idf_weighting);
   out->set_on_disk(config.on_disk);
+  out->set_datatype(static_cast<v1::Datatype>(config.datatype));
   if (config.is_sparse()) return;
   out->mutable_hnsw()->set_m(config.hnsw.m);
   out->mutable_hnsw()->set_ef_construction(config.hnsw.ef_construction);
@@ -134,7 +140,7 @@ void FillContent(Record record, Message* out) {
   }
   if (!record.payload.empty()) out->set_payload(std::move(record.payload));
   for (NamedVector& vector : record.vectors) {
-    if (vector.name.empty()) {
+    if (vector.name.empty() && vector.vector_count == 0) {
       FillFloats(vector.values, out->mutable_vector());
     } else {
       v1::NamedVector* named_vector = out->add_vectors();

@@ -388,12 +388,12 @@ TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
   EXPECT_TRUE(cluster_.Writes().empty());
 }
 
-TEST_F(GrpcServiceTest, RejectsZeroVectorForCosine) {
+TEST_F(GrpcServiceTest, ZeroVectorForCosineNeedsClusterVersion2) {
   Create(1, v1::METRIC_COSINE);
   v1::StoreVectorRequest request = Store(0, 1);
   request.mutable_points(0)->set_vector(1, 0);
-  EXPECT_THAT(std::string(StoreStatus(request).message()), HasSubstr("zero"));
-  EXPECT_THAT(std::string(SearchStatus(Query({0, 0}, 3)).message()), HasSubstr("zero"));
+  EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kUnsupported);
+  EXPECT_TRUE(cluster_.Writes().empty());
 }
 
 TEST_F(GrpcServiceTest, LastDuplicateIdWins) {
@@ -440,7 +440,8 @@ TEST_F(GrpcServiceTest, RejectsInvalidCollections) {
   v1::CreateCollectionRequest request;
   v1::CollectionConfig* config = request.mutable_config();
   config->set_name("c");
-  EXPECT_EQ(error_of(request).message(), "a collection needs at least one vector");
+  // The fake cluster has version 1.
+  EXPECT_THAT(std::string(error_of(request).message()), HasSubstr("a collection without vectors"));
   config->add_vectors()->set_dimension(2);
   EXPECT_THAT(std::string(error_of(request).message()), StartsWith("vector '': metric is missing"));
   config->mutable_vectors(0)->set_metric(static_cast<v1::Metric>(77));

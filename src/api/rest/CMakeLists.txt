@@ -28,9 +28,11 @@ vectron_library(vectron_api_rest
     dialect/query_kinds.cc
     dialect/query_vector.cc
     dialect/settings_json.cc
+    dialect/tuning_hints.cc
     dialect/vector_json.cc
     dialect/write_json.cc
     group_routes.cc
+    http/compression.cc
     http/connection.cc
     http/cors.cc
     http/media_type.cc
@@ -51,7 +53,7 @@ vectron_library(vectron_api_rest
     write_routes.cc
     "${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"
   DEPS vectron_auth vectron_gateway
-  PRIVATE_DEPS vectron_backup vectron_net Boost::headers)
+  PRIVATE_DEPS vectron_backup vectron_net Boost::headers ZLIB::ZLIB)
 target_compile_definitions(vectron_api_rest PRIVATE VECTRON_VERSION="${PROJECT_VERSION}")
 
 vectron_test(rest_test

@@ -1,10 +1,17 @@
 #include "api/rest/call.h"
 
+#include "api/rest/http/compression.h"
 #include "api/rest/http/response.h"
 #include "api/rest/rest_metrics.h"
 #include "base/memory_limit.h"
 
 namespace vectron::api::rest {
+namespace {
+
+// Set on the threads of the codec executor, which run nothing else.
+thread_local bool is_codec_thread = false;
+
+}  // namespace
 
 double Call::SecondsSinceReceived() const {
   return std::chrono::duration<double>(clock_->Now() - request().received_at).count();
@@ -17,8 +24,9 @@ void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
   const bool is_large_report =
       report != nullptr &&
       (report->bytes() > kInlineBytesMax || report->budget()->work_used() > kInlineWorkMax);
-  if (!is_large_report && request().body.size() <= kInlineBytesMax)
-    return exchange_->Run(std::move(step));
+  const bool is_large_request =
+      request().body.size() > kInlineBytesMax || request().inflated_bytes_max > 0;
+  if (!is_large_report && !is_large_request) return exchange_->Run(std::move(step));
   // The allocator keeps a freed report in the arena of the search thread, where the encoded
   // response cannot reuse it. Without trimming, a burst of large responses stays resident twice.
   constexpr size_t kTrimmedReportBytes = 16 << 20;
@@ -28,8 +36,16 @@ void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
       ReleaseFreeHeap();
     };
   }
+  RunOnCodecThread(std::move(step));
+}
+
+void Call::RunOnCodecThread(FairExecutor::Task step) {
   // The queue is unbounded, so this fails only after the server has stopped.
-  (void)codec_->TrySubmit(TenantOf(params_.empty() ? "" : params_.front()), std::move(step));
+  (void)codec_->TrySubmit(TenantOf(params_.empty() ? "" : params_.front()),
+                          [step = std::move(step)]() mutable {
+                            is_codec_thread = true;
+                            step();
+                          });
 }
 
 void Call::SendOk(std::string result, std::string_view extra) {
@@ -44,7 +60,18 @@ void Call::Send(HttpResponse response) {
   for (auto& header : headers_) response.headers.push_back(std::move(header));
   headers_.clear();
   metrics_->Observe(response.status, SecondsSinceReceived());
-  exchange_->Respond(std::move(response));
+  // For a smaller body, compression would add more latency than it saves on a fast network.
+  constexpr size_t kCompressedBytesMin = 32 << 10;
+  if (!request().accepts_gzip || response.body.size() < kCompressedBytesMin) {
+    return exchange_->Respond(std::move(response));
+  }
+  auto compress = [exchange = exchange_, response = std::move(response)]() mutable {
+    GzipResponse(&response);
+    exchange->Respond(std::move(response));
+  };
+  // A large report is encoded on a codec thread. Its response must not wait in the queue again,
+  // where no memory limit covers it.
+  is_codec_thread ? compress() : RunOnCodecThread(std::move(compress));
 }
 
 void Call::AddHeader(std::string name, std::string value) {

@@ -63,6 +63,7 @@ class Call {
 
  private:
   double SecondsSinceReceived() const;
+  void RunOnCodecThread(FairExecutor::Task step);
 
   const HttpExchangePtr exchange_;
   const std::vector<std::string> params_;

@@ -104,6 +104,7 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
   gateway::RequestOptions options;
   options.deadline = call.request().received_at + default_timeout;
   options.cancelled = call.exchange().client_gone();
+  options.normalize_cosine = true;
   std::vector<QueryParam> seen;
   for (const auto& [name, value] : call.query()) {
     const auto param = ParamFromName(name);

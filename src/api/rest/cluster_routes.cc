@@ -19,6 +19,15 @@ void GetCluster(const RestContext& context, const CallPtr& call) {
       }));
 }
 
+// Qdrant's parameters select details of its engine, so only `timeout` is read.
+void GetTelemetry(const RestContext& context, const CallPtr& call) {
+  call->session()->ClusterStatus(
+      DeadlineOf(*call, context.default_timeout),
+      Then<cluster::ClusterStatus>(call, [&context, call](const cluster::ClusterStatus& status) {
+        call->SendOk(WriteTelemetry(status, call->session()->node(), context.started_at_ms));
+      }));
+}
+
 // The status lists collections by name. Any other name is resolved only then, because that needs a
 // quorum, and this route must work without one.
 void SendReplicas(const CallPtr& call, Deadline deadline, cluster::ClusterStatus status) {
@@ -49,6 +58,7 @@ void GetCollectionCluster(const RestContext& context, const CallPtr& call) {
 
 void AddClusterRoutes(const RestContext& context, Router* router) {
   const auto add = RouteAdder(context, router);
+  add("GET", "/telemetry", RouteBody::kNone, GetTelemetry);
   add("GET", "/cluster", RouteBody::kNone, GetCluster);
   add("GET", "/collections/{collection_name}/cluster", RouteBody::kNone, GetCollectionCluster);
 }

@@ -44,6 +44,7 @@ struct RestContext {
   // For handlers that block on a backup target. Long transfers must not delay the others.
   ThreadPool* backup_pool = nullptr;
   ThreadPool* transfer_pool = nullptr;
+  int64_t started_at_ms = 0;  // Wall-clock time.
 };
 
 // Returns a function that adds a route whose handler receives `context`. The context must outlive

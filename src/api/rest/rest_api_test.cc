@@ -23,7 +23,7 @@ class RestApiTest : public RestFixture {};
 
 TEST_F(RestApiTest, ServesVersionAndHealthEndpoints) {
   EXPECT_EQ(Do("GET", "/").body,
-            R"({"title":"vectron","version":"1.19.0","vectron_version":")" VECTRON_VERSION "\"}");
+            R"({"title":"vectron","version":"1.20.0","vectron_version":")" VECTRON_VERSION "\"}");
   EXPECT_EQ(Do("GET", "/healthz").body, "healthz check passed");
   EXPECT_EQ(Do("GET", "/livez").status, 200);
   EXPECT_EQ(Do("GET", "/readyz").status, 200);
@@ -164,13 +164,13 @@ TEST_F(RestApiTest, DescribesACollection) {
       R"({"status":"green","optimizer_status":"ok","indexed_vectors_count":0,"points_count":0,)"
       R"("segments_count":3,"config":{"params":{"vectors":{"image":{"size":2,"distance":"Cosine",)"
       R"("on_disk":true},"text":{"size":3,"distance":"Dot","hnsw_config":{"m":8},)"
-      R"("quantization_config":{"scalar":{"type":"int8","always_ram":true}}}},)"
+      R"("quantization_config":{"scalar":{"type":"int8"}}}},)"
       R"("sparse_vectors":{"words":{"modifier":"idf"}},"shard_number":3,)"
       R"("replication_factor":3,"write_consistency_factor":2,"on_disk_payload":true},)"
       R"("hnsw_config":{"m":32,"ef_construct":64,"full_scan_threshold":0,"max_indexing_threads":0,)"
       R"("on_disk":false},"optimizer_config":{"deleted_threshold":0,"vacuum_min_vector_number":100,)"
-      R"("default_segment_number":1,"indexing_threshold":0,"flush_interval_sec":0},)"
-      R"("wal_config":null,"quantization_config":null},"payload_schema":{}})");
+      R"("default_segment_number":1,"indexing_threshold":10000,"flush_interval_sec":0},)"
+      R"("wal_config":null,"quantization_config":null,"quantization":"Disabled"},"payload_schema":{}})");
 }
 
 TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
@@ -188,26 +188,26 @@ TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
   EXPECT_THAT(create(R"({"size":2.5,"distance":"Dot"})"), HasSubstr("vectors.size: expected an"));
   EXPECT_THAT(create(R"({"size":2})"), HasSubstr("'distance' is missing"));
   EXPECT_THAT(create(R"({"a":{"distance":"Dot"}})"), HasSubstr("vectors.a: 'size' is missing"));
-  EXPECT_THAT(create("{}"), HasSubstr("'vectors' is missing or empty"));
   EXPECT_EQ(create(R"({"size":2,"distance":"Dot","colour":1})"),
             "400 vectors.colour: unknown field 'colour'");
-  EXPECT_EQ(create(R"({"size":2,"distance":"Dot","datatype":"float16"})"),
-            "400 vectors.datatype: the only supported datatype is float32");
+  EXPECT_EQ(create(R"({"size":2,"distance":"Dot","datatype":"float8"})"),
+            "400 vectors.datatype: the supported datatypes are float32, float16 and uint8");
   EXPECT_THAT(create(R"({"size":2,"distance":"Dot","multivector_config":{}})"),
               HasSubstr("the 'comparator' is missing"));
   EXPECT_THAT(create(good, R"(,"sparse_vectors":{"s":{"modifier":"tf"}})"),
               HasSubstr("sparse_vectors.s.modifier: expected idf or none"));
   EXPECT_THAT(create(good, R"(,"sharding_method":"custom")"), HasSubstr("sharding_method:"));
-  EXPECT_THAT(create(good, R"(,"quantization_config":{"binary":{}})"),
-              HasSubstr("binary quantization is not supported"));
+  EXPECT_THAT(create(good, R"(,"quantization_config":{"product":{}})"),
+              HasSubstr("'compression' is missing"));
   EXPECT_THAT(create(good, R"(,"write_consistency_factor":2)"),
               HasSubstr("write_consistency_factor 2 is not supported"));
   EXPECT_THAT(create(good, R"(,"replication_factor":9)"),
               HasSubstr("value 9 invalid, must be from 1 to 7"));
-  EXPECT_THAT(create(good, R"(,"hnsw_config":{"m":0})"), HasSubstr("hnsw m is 0"));
+  EXPECT_THAT(create(good, R"(,"hnsw_config":{"payload_m":"many"})"),
+              HasSubstr("payload_m: expected a non-negative integer"));
   EXPECT_THAT(create(good, R"(,"init_from":{"collection":"x"})"), HasSubstr("init_from"));
-  EXPECT_THAT(create(good, R"(,"strict_mode_config":{"max_points_count":1})"),
-              HasSubstr("max_points_count is not supported"));
+  EXPECT_THAT(create(good, R"(,"strict_mode_config":{"max_collection_payload_size_bytes":1})"),
+              HasSubstr("max_collection_payload_size_bytes is not supported"));
 }
 
 TEST_F(RestApiTest, PointsRoundTrip) {

@@ -12,6 +12,7 @@
 #include "api/rest/http/url.h"
 #include "base/check.h"
 #include "gateway/decode_budget.h"
+#include "net/inflate.h"
 
 namespace vectron::api::rest {
 namespace {
@@ -27,6 +28,17 @@ Status CheckContentType(const HttpRequest& request) {
   return MakeError(Reason::kUnsupportedMediaType,
                    fmt::format("the content type is '{}', it must be application/json in UTF-8",
                                request.content_type));
+}
+
+// The server counts only the bytes that it received, so the result is charged to `memory`.
+Status InflateBody(HttpExchange* exchange, MemoryCharge* memory) {
+  const HttpRequest& request = exchange->request();
+  if (request.inflated_bytes_max == 0) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(std::string body,
+                           net::Inflate(request.body, request.inflated_bytes_max));
+  VECTRON_RETURN_IF_ERROR(memory->Add(body.size()));
+  exchange->ReplaceBody(std::move(body));
+  return OkStatus();
 }
 
 }  // namespace
@@ -192,7 +204,10 @@ void Router::Dispatch(const Entry* entry, const CallPtr& call) {
         decode_budget_, DeadlineOf(*call, default_timeout_), call->exchange().client_gone());
     call->KeepCharged(memory);
     const gateway::DecodeScope scope(memory.get());
-    RunCatchingExceptions(call, [&] { entry->handler(call); });
+    RunCatchingExceptions(call, [&] {
+      const Status inflated = InflateBody(&call->exchange(), memory.get());
+      inflated.ok() ? entry->handler(call) : call->SendError(inflated);
+    });
   });
 }
 

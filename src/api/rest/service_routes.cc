@@ -1,4 +1,5 @@
 #include "api/rest/call_options.h"
+#include "api/rest/dialect/version.h"
 #include "api/rest/rest_api.h"
 #include "base/metrics.h"
 #include "model/payload/json_writer.h"
@@ -7,10 +8,6 @@
 
 namespace vectron::api::rest {
 namespace {
-
-// The Qdrant API version that is implemented. Clients compare it with their own and warn if the
-// minor versions differ by more than one.
-constexpr std::string_view kQdrantApiVersion = "1.19.0";
 
 void SendText(const CallPtr& call, int status, std::string body, std::string content_type) {
   call->Send({.status = status, .content_type = std::move(content_type), .body = std::move(body)});
@@ -54,7 +51,6 @@ void AddServiceRoutes(const RestContext& context, Router* router) {
 
 void AddUnsupportedRoutes(Router* router) {
   constexpr std::pair<const char*, const char*> kRoutes[] = {
-      {"GET", "/telemetry"},
       {"GET", "/issues"},
       {"DELETE", "/issues"},
       {"GET", "/snapshots"},

@@ -28,13 +28,33 @@ class SettingsRoutesTest : public RestFixture {
 TEST_F(SettingsRoutesTest, PatchChangesOnlyTheGivenSettings) {
   EXPECT_THAT(Info(), HasSubstr(R"("words":{"modifier":"idf"})"));
   Change(R"({"sparse_vectors":{"words":{"index":{"on_disk":true}}}})");
-  EXPECT_THAT(Info(), HasSubstr(R"("words":{"modifier":"idf"})"));
+  EXPECT_THAT(Info(), HasSubstr(R"("words":{"modifier":"idf","index":{"on_disk":true}})"));
   Change(R"({"sparse_vectors":{"words":{"modifier":"none"}},"optimizers_config":{"x":1}})");
-  EXPECT_THAT(Info(), HasSubstr(R"("words":{})"));
+  EXPECT_THAT(Info(), HasSubstr(R"("words":{"index":{"on_disk":true}})"));
   Change(R"({"params":{"replication_factor":3,"on_disk_payload":false}})");
   EXPECT_THAT(Info(), HasSubstr(R"("replication_factor":3)"));
   // Repeating the current value of an immutable setting is allowed.
   Change(R"({"vectors":{"a":{"hnsw_config":{"m":16}}},"hnsw_config":{"ef_construct":200}})");
+}
+
+TEST_F(SettingsRoutesTest, TuningHintsAreMergedAndShown) {
+  Change(R"({"hnsw_config":{"m":0,"payload_m":8},"quantization_config":{"binary":{}}})");
+  Change(R"({"optimizers_config":{"indexing_threshold":7},"vectors":{"a":{"memory":"cold"}}})");
+  EXPECT_THAT(Info(), HasSubstr(R"("hnsw_config":{"m":0,)"));
+  EXPECT_THAT(Info(), HasSubstr(R"("quantization_config":{"binary":{}})"));
+  EXPECT_THAT(Info(), HasSubstr(R"("indexing_threshold":7,)"));
+  EXPECT_THAT(Info(), HasSubstr(R"("a":{"size":2,"distance":"Dot","memory":"cold"})"));
+  Change(R"({"hnsw_config":{"m":16},"quantization_config":{"product":{"compression":"x8"}}})");
+  EXPECT_THAT(Info(), HasSubstr(R"("hnsw_config":{"m":16,)"));
+  EXPECT_THAT(Info(), HasSubstr(R"("payload_m":8)"));
+  EXPECT_THAT(Info(), HasSubstr(R"("quantization_config":{"product":{"compression":"x8"}})"));
+}
+
+TEST_F(SettingsRoutesTest, UnnamedAndNamedVectorsAreShownTogether) {
+  const std::string vectors =
+      R"("vectors":{"":{"size":1,"distance":"Dot"},"b":{"size":2,"distance":"Dot"}})";
+  ASSERT_EQ(Result("PUT", "/collections/d", "{" + vectors + "}"), "true");
+  EXPECT_THAT(Result("GET", "/collections/d"), HasSubstr(vectors));
 }
 
 // Multivectors are always kept in memory, but clients set on_disk for them anyway.
@@ -93,8 +113,8 @@ TEST_F(SettingsRoutesTest, RejectsChangesToImmutableSettings) {
   EXPECT_THAT(PatchError(R"({"sparse_vectors":{"a":{"modifier":"idf"}}})"),
               HasSubstr("not sparse"));
   EXPECT_THAT(PatchError(R"({"params":{"write_consistency_factor":7}})"), HasSubstr("majority"));
-  EXPECT_THAT(PatchError(R"({"strict_mode_config":{"max_points_count":1}})"),
-              HasSubstr("max_points_count is not supported"));
+  EXPECT_THAT(PatchError(R"({"strict_mode_config":{"max_collection_payload_size_bytes":1}})"),
+              HasSubstr("max_collection_payload_size_bytes is not supported"));
   EXPECT_THAT(PatchError(R"({"shard_number":2})"), HasSubstr("unknown field"));
   EXPECT_EQ(Error("PATCH", "/collections/d", "{}"), "404 there is no collection 'd'");
 }

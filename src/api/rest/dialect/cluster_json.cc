@@ -4,8 +4,10 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <set>
 #include <vector>
 
+#include "api/rest/dialect/version.h"
 #include "model/collection.h"
 #include "model/payload/json_writer.h"
 
@@ -72,15 +74,46 @@ void WriteTransfers(const Group& group, JsonWriter* json) {
   }
 }
 
+bool IsClustered(const cluster::ClusterStatus& status) {
+  return !status.groups.empty() &&
+         std::any_of(status.nodes.begin(), status.nodes.end(),
+                     [](const auto& node) { return !node.info.addresses.internal.empty(); });
+}
+
 }  // namespace
+
+std::string WriteTelemetry(const cluster::ClusterStatus& status, NodeId self,
+                           int64_t started_at_ms) {
+  std::set<std::string_view> collections;
+  for (const Group& group : status.groups) {
+    if (group.group != kPlacementGroup) collections.insert(group.collection);
+  }
+  std::string out;
+  JsonWriter json(&out);
+  json.Begin('{').Key("id").Value(fmt::format("{}-{}", status.cluster_id, self.value()));
+  json.Key("app").Begin('{').Key("name").Value("vectron").Key("version").Value(kQdrantApiVersion);
+  json.Key("vectron_version").Value(VECTRON_VERSION);
+  json.Key("startup").Value(DateTime(started_at_ms)).End('}');
+  json.Key("collections")
+      .Begin('{')
+      .Key("number_of_collections")
+      .Value(collections.size())
+      .End('}');
+  json.Key("cluster").Begin('{').Key("enabled").Value(IsClustered(status));
+  if (IsClustered(status)) {
+    const auto peer_count = std::count_if(
+        status.nodes.begin(), status.nodes.end(),
+        [](const auto& node) { return node.info.state != cluster::NodeState::kRemoved; });
+    json.Key("number_of_peers").Value(peer_count);
+  }
+  json.End('}').End('}');
+  return out;
+}
 
 std::string WriteClusterInfo(const cluster::ClusterStatus& status, NodeId self, int64_t wall_ms) {
   std::string out;
   JsonWriter json(&out);
-  const bool is_standalone =
-      std::all_of(status.nodes.begin(), status.nodes.end(),
-                  [](const auto& node) { return node.info.addresses.internal.empty(); });
-  if (is_standalone || status.groups.empty()) return R"({"status":"disabled"})";
+  if (!IsClustered(status)) return R"({"status":"disabled"})";
   json.Begin('{').Key("status").Value("enabled").Key("peer_id").Value(self.value());
   json.Key("peers").Begin('{');
   for (const cluster::ClusterStatus::Node& node : status.nodes) {

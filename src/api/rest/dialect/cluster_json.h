@@ -17,6 +17,11 @@ namespace vectron::api::rest {
 // `wall_ms` is the time at which the placement leader reported `status`.
 std::string WriteClusterInfo(const cluster::ClusterStatus& status, NodeId self, int64_t wall_ms);
 
+// Returns the result of GET /telemetry. `started_at_ms` is the wall-clock time at which this node
+// started to serve.
+std::string WriteTelemetry(const cluster::ClusterStatus& status, NodeId self,
+                           int64_t started_at_ms);
+
 // Returns the result of GET /collections/{name}/cluster, or COLLECTION_NOT_FOUND.
 StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& status, NodeId self,
                                                  std::string_view collection);

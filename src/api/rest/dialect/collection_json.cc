@@ -13,6 +13,7 @@
 #include "api/rest/dialect/json_reader.h"
 #include "api/rest/dialect/payload_index_json.h"
 #include "api/rest/dialect/settings_json.h"
+#include "api/rest/dialect/tuning_hints.h"
 #include "base/string_map.h"
 #include "model/payload/json_writer.h"
 
@@ -41,12 +42,19 @@ Status ReadDistance(JsonReader* json, Metric* metric) {
   return OkStatus();
 }
 
-Status ReadDatatype(JsonReader* json) {
+// Indexed by Datatype.
+constexpr std::string_view kDatatypeNames[] = {"float32", "float16", "uint8"};
+
+Status ReadDatatype(JsonReader* json, Datatype* datatype) {
   if (json->TryNull()) return OkStatus();
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-  if (name == "float32") return OkStatus();
-  return json->Unsupported("the only supported datatype is float32");
+  const auto* found = std::find(std::begin(kDatatypeNames), std::end(kDatatypeNames), name);
+  if (found == std::end(kDatatypeNames)) {
+    return json->Unsupported("the supported datatypes are float32, float16 and uint8");
+  }
+  *datatype = static_cast<Datatype>(found - kDatatypeNames);
+  return OkStatus();
 }
 
 // {"comparator":"max_sim"}
@@ -79,7 +87,7 @@ class VectorFields {
     }
     if (key == "hnsw_config") return ReadHnswConfig(json, &vector_->index);
     if (key == "quantization_config") return ReadQuantization(json, &vector_->index);
-    if (key == "datatype") return ReadDatatype(json);
+    if (key == "datatype") return ReadDatatype(json, &vector_->config.datatype);
     if (key == "multivector_config") return ReadComparator(json, &vector_->config);
     if (key == "on_disk") {
       return json->TryNull() ? OkStatus() : json->ReadBool(&vector_->config.on_disk);
@@ -110,6 +118,7 @@ bool IsSetting(JsonReader* json, std::string_view name) {
 
 // {"size":..., "distance":...} or {NAME:{"size":..., "distance":...}, ...}.
 Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
+  if (json->TryNull()) return OkStatus();
   vectors->reserve(kVectorNamesMax);  // `unnamed` holds a pointer into `vectors`.
   std::optional<VectorFields> unnamed;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view name) -> Status {
@@ -179,7 +188,8 @@ Status ReadMember(JsonReader* json, std::string_view key, CreateRequest* request
     return ReadQuantization(json, &request->index);
   }
   if (key == "sharding_method") return ReadShardingMethod(json);
-  if (IsOneOf(key, {"on_disk_payload", "payload", "wal_config", "optimizers_config"})) {
+  if (IsOneOf(key, {"on_disk_payload", "payload", "id_tracker", "wal_config", "optimizers_config",
+                    "rescoring_strategy"})) {
     return SkipIgnoredValue(json);
   }
   if (key == "sparse_vectors") return ReadSparseVectors(json, &request->sparse_vectors);
@@ -226,6 +236,9 @@ void WriteVectorParams(const VectorConfig& vector, const VectorConfig& common, J
   }
   if (vector.quantization != common.quantization) WriteQuantization(vector.quantization, json);
   if (vector.on_disk) json->Key("on_disk").Value(true);
+  if (vector.datatype != Datatype::kFloat32) {
+    json->Key("datatype").Value(kDatatypeNames[static_cast<size_t>(vector.datatype)]);
+  }
   if (vector.is_multi()) {
     json->Key("multivector_config").Begin('{').Key("comparator").Value("max_sim").End('}');
   }
@@ -236,6 +249,15 @@ void WriteSparseParams(const VectorConfig& vector, JsonWriter* json) {
   json->Begin('{');
   if (vector.idf_weighting) json->Key("modifier").Value("idf");
   json->End('}');
+}
+
+void WriteVectorWithHints(const VectorConfig& vector, const VectorConfig& common,
+                          const TuningHints& hints, JsonWriter* json) {
+  std::string params;
+  JsonWriter writer(&params);
+  vector.is_sparse() ? WriteSparseParams(vector, &writer)
+                     : WriteVectorParams(vector, common, &writer);
+  json->Raw(hints.Overlay("vectors/" + vector.name + "/", params));
 }
 
 // Vectron stores settings per vector, whereas Qdrant also has collection-level settings. Derives
@@ -258,23 +280,31 @@ VectorConfig CommonSettings(const CollectionConfig& config) {
   choose([](auto& vector) -> auto& { return vector.hnsw.m; });
   choose([](auto& vector) -> auto& { return vector.hnsw.ef_construction; });
   choose([](auto& vector) -> auto& { return vector.hnsw.ef_search; });
-  choose([](auto& vector) -> auto& { return vector.quantization; });
+  // A vector's null means "as the collection", so only the collection can show "no quantization".
+  for (const VectorConfig& vector : config.vectors) {
+    if (!vector.is_sparse() && vector.quantization == Quantization::kNone) {
+      common.quantization = Quantization::kNone;
+    }
+  }
   return common;
 }
 
-void WriteParams(const CollectionConfig& config, size_t shard_count, JsonWriter* json) {
+void WriteParams(const CollectionConfig& config, size_t shard_count, const TuningHints& hints,
+                 JsonWriter* json) {
   const VectorConfig common = CommonSettings(config);
   json->Key("params").Begin('{').Key("vectors");
   const auto unnamed = std::find_if(config.vectors.begin(), config.vectors.end(),
                                     [](const VectorConfig& vector) { return vector.name.empty(); });
-  if (unnamed != config.vectors.end()) {
-    WriteVectorParams(*unnamed, common, json);
+  const auto dense_count = std::count_if(config.vectors.begin(), config.vectors.end(),
+                                         [](const auto& vector) { return !vector.is_sparse(); });
+  if (unnamed != config.vectors.end() && dense_count == 1) {
+    WriteVectorWithHints(*unnamed, common, hints, json);
   } else {
     json->Begin('{');
     for (const VectorConfig& vector : config.vectors) {
       if (vector.is_sparse()) continue;
       json->Key(vector.name);
-      WriteVectorParams(vector, common, json);
+      WriteVectorWithHints(vector, common, hints, json);
     }
     json->End('}');
   }
@@ -284,7 +314,7 @@ void WriteParams(const CollectionConfig& config, size_t shard_count, JsonWriter*
     for (const VectorConfig& vector : config.vectors) {
       if (!vector.is_sparse()) continue;
       json->Key(vector.name);
-      WriteSparseParams(vector, json);
+      WriteVectorWithHints(vector, common, hints, json);
     }
     json->End('}');
   }
@@ -294,13 +324,14 @@ void WriteParams(const CollectionConfig& config, size_t shard_count, JsonWriter*
   json->Key("on_disk_payload").Value(true).End('}');
 }
 
-// Writes the members that Qdrant clients require. Settings that Vectron does not have are reported
-// with the lowest value that clients accept.
-void WriteConfig(const gateway::CollectionReport& report, JsonWriter* json) {
+// Writes the members that Qdrant clients require. Settings that Vectron does not have get the
+// lowest value that clients accept.
+void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHints& hints,
+                        JsonWriter* json) {
   const CollectionConfig& config = report.info.config;
   const VectorConfig common = CommonSettings(config);
-  json->Key("config").Begin('{');
-  WriteParams(config, report.info.shards.size(), json);
+  json->Begin('{');
+  WriteParams(config, report.info.shards.size(), hints, json);
   json->Key("hnsw_config").Begin('{').Key("m").Value(common.hnsw.m);
   json->Key("ef_construct").Value(common.hnsw.ef_construction);
   json->Key("full_scan_threshold").Value(0).Key("max_indexing_threads").Value(0);
@@ -308,12 +339,29 @@ void WriteConfig(const gateway::CollectionReport& report, JsonWriter* json) {
   json->Key("optimizer_config").Begin('{').Key("deleted_threshold").Value(0);
   json->Key("vacuum_min_vector_number").Value(100).Key("default_segment_number").Value(1);
   json->Key("indexing_threshold").Value(0).Key("flush_interval_sec").Value(0).End('}');
-  json->Key("wal_config").Null();
+  json->Key("wal_config")
+      .Raw(hints.HasAny("config/wal_config/") ? R"({"wal_capacity_mb":1,"wal_segments_ahead":0})"
+                                              : "null");
   WriteQuantization(common.quantization, json);
+  // Clients accept only null above, which a new collection would take for the default.
+  if (common.quantization == Quantization::kNone) json->Key("quantization").Value("Disabled");
   const cluster::CollectionAttributes& attributes = report.info.attributes;
   if (!attributes.strict_mode.empty()) json->Key("strict_mode_config").Raw(attributes.strict_mode);
   if (!attributes.metadata.empty()) json->Key("metadata").Raw(attributes.metadata);
   json->End('}');
+}
+
+void WriteConfig(const gateway::CollectionReport& report, JsonWriter* json) {
+  TuningHints hints(report.info.attributes.tuning_hints);
+  for (const VectorConfig& vector : report.info.config.vectors) {
+    if (vector.is_sparse() || vector.quantization != Quantization::kNone) continue;
+    hints.Hide("config/quantization_config");
+    hints.Hide("vectors/" + vector.name + "/quantization_config");
+  }
+  std::string config;
+  JsonWriter writer(&config);
+  WriteConfigMembers(report, hints, &writer);
+  json->Key("config").Raw(hints.Overlay("config/", config));
 }
 
 }  // namespace
@@ -324,9 +372,8 @@ StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) {
     return ReadMember(json, key, &request);
   }));
-  if (request.vectors.empty() && request.sparse_vectors.empty()) {
-    return InvalidArgument("'vectors' is missing or empty, and so is 'sparse_vectors'");
-  }
+  VECTRON_ASSIGN_OR_RETURN(const std::string hints, ReadTuningHints(body));
+  VECTRON_RETURN_IF_ERROR(MergeTuningHints(hints, &request.attributes.tuning_hints));
   for (const VectorConfig& sparse : request.sparse_vectors) {
     if (std::any_of(request.vectors.begin(), request.vectors.end(),
                     [&](const auto& vector) { return vector.config.name == sparse.name; })) {

@@ -13,7 +13,7 @@
 namespace vectron::api::rest {
 
 // Parses the body of PUT /collections/{name}. Qdrant settings that Vectron does not implement are
-// rejected if they would change the collection's behavior, and ignored if they are only tuning
+// rejected if they would change the collection's behavior, and stored if they are only tuning
 // hints. docs/reference/qdrant-compatibility.md lists both.
 StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
                                                             std::string_view body);

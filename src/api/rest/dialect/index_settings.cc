@@ -1,6 +1,7 @@
 #include "api/rest/dialect/index_settings.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <string>
 
@@ -32,6 +33,36 @@ Status ReadScalarQuantization(JsonReader* json) {
   return has_type ? OkStatus() : json->Error("'type' is missing");
 }
 
+// Product, binary and turbo quantization. Their options are tuning hints.
+Status ReadOtherQuantization(JsonReader* json, std::string_view kind) {
+  bool is_complete = kind != "product";
+  const auto read_one_of = [json](std::initializer_list<std::string_view> names) -> Status {
+    std::string name;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+    if (IsOneOf(name, names)) return OkStatus();
+    return json->Error(fmt::format("expected one of {}", fmt::join(names, ", ")));
+  };
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (kind == "product" && key == "compression") {
+      is_complete = true;
+      return read_one_of({"x4", "x8", "x16", "x32", "x64"});
+    }
+    if (json->TryNull()) return OkStatus();
+    if (kind == "binary" && key == "encoding") {
+      return read_one_of({"one_bit", "one_and_half_bits", "two_bits"});
+    }
+    if (kind == "binary" && key == "query_encoding") {
+      return read_one_of({"default", "binary", "scalar4bits", "scalar8bits"});
+    }
+    if (kind == "turbo" && key == "bits") {
+      return read_one_of({"bits1", "bits1_5", "bits2", "bits4", "bits8"});
+    }
+    return IsOneOf(key, {"always_ram", "memory"}) ? SkipIgnoredValue(json)
+                                                  : json->UnknownField(key);
+  }));
+  return is_complete ? OkStatus() : json->Error("'compression' is missing");
+}
+
 // Ignores all members, except that it rejects the datatypes that Qdrant also rejects.
 Status ReadSparseIndex(JsonReader* json) {
   if (json->TryNull()) return OkStatus();
@@ -50,10 +81,20 @@ Status ReadSparseIndex(JsonReader* json) {
 Status ReadHnswConfig(JsonReader* json, IndexSettings* index) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
-    if (key == "m") return ReadOptionalUint(json, 0, &index->m);
-    if (key == "ef_construct") return ReadOptionalUint(json, 4, &index->ef_construct);
+    if (key == "m") {
+      VECTRON_RETURN_IF_ERROR(ReadOptionalUint(json, 0, &index->m));
+      // With 0, Qdrant builds only per-tenant graphs. Vectron's one graph serves those searches.
+      if (index->m == 0u) index->m.reset();
+      if (index->m.has_value()) index->m = std::clamp(*index->m, kHnswMMin, kHnswMMax);
+      return OkStatus();
+    }
+    if (key == "ef_construct") {
+      VECTRON_RETURN_IF_ERROR(ReadOptionalUint(json, 4, &index->ef_construct));
+      if (index->ef_construct > kEfConstructionMax) index->ef_construct = kEfConstructionMax;
+      return OkStatus();
+    }
     if (IsOneOf(key, {"full_scan_threshold", "max_indexing_threads", "on_disk", "memory",
-                      "payload_m", "inline_storage"})) {
+                      "payload_m", "inline_storage", "indexing_algorithm", "indexing_effort"})) {
       return SkipIgnoredValue(json);
     }
     return json->UnknownField(key);
@@ -75,11 +116,13 @@ Status ReadQuantization(JsonReader* json, IndexSettings* index) {
       return ReadScalarQuantization(json);
     }
     if (IsOneOf(key, {"product", "binary", "turbo"})) {
-      return json->Unsupported(fmt::format("{} quantization is not supported", key));
+      index->quantization = Quantization::kSq8;
+      return ReadOtherQuantization(json, key);
     }
     return json->UnknownField(key);
   }));
-  return index->quantization.has_value() ? OkStatus() : json->Error("expected 'scalar'");
+  return index->quantization.has_value() ? OkStatus()
+                                         : json->Error("expected scalar, product, binary or turbo");
 }
 
 Status ReadSparseVector(JsonReader* json, std::optional<bool>* idf_weighting) {

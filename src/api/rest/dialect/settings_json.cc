@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "api/rest/dialect/fields.h"
+#include "api/rest/dialect/tuning_hints.h"
 #include "base/json_object.h"
 #include "gateway/strict_mode.h"
 #include "model/validation.h"
@@ -34,8 +35,8 @@ Status ReadParams(JsonReader* json, SettingsPatch* patch) {
     if (key == "write_consistency_factor") {
       return ReadUint32(json, 1, kReplicationFactorMax, &patch->write_consistency_factor);
     }
-    if (IsOneOf(key,
-                {"read_fan_out_factor", "read_fan_out_delay_ms", "on_disk_payload", "payload"})) {
+    if (IsOneOf(key, {"read_fan_out_factor", "read_fan_out_delay_ms", "on_disk_payload", "payload",
+                      "id_tracker"})) {
       return SkipIgnoredValue(json);
     }
     return json->UnknownField(key);
@@ -58,7 +59,7 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
   if (key == "hnsw_config") return ReadHnswConfig(json, &patch->index);
   if (key == "quantization_config") return ReadQuantization(json, &patch->index);
   if (key == "params") return ReadParams(json, patch);
-  if (key == "optimizers_config") return SkipIgnoredValue(json);
+  if (IsOneOf(key, {"optimizers_config", "rescoring_strategy"})) return SkipIgnoredValue(json);
   if (key == "metadata") return ReadMetadata(json, &patch->attributes.metadata);
   if (key == "strict_mode_config") return ReadStrictMode(json, &patch->attributes.strict_mode);
   return json->UnknownField(key);
@@ -115,6 +116,7 @@ StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body) {
   SettingsPatch patch;
   VECTRON_RETURN_IF_ERROR(ReadBody(
       body, [&](JsonReader* json, std::string_view key) { return ReadMember(json, key, &patch); }));
+  VECTRON_ASSIGN_OR_RETURN(patch.attributes.tuning_hints, ReadTuningHints(body));
   return patch;
 }
 
@@ -150,7 +152,7 @@ Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSetting
         attributes.strict_mode,
         MergeJsonObjects(attributes.strict_mode, patch.attributes.strict_mode));
   }
-  return OkStatus();
+  return MergeTuningHints(patch.attributes.tuning_hints, &attributes.tuning_hints);
 }
 
 Status CheckWriteConsistency(uint32_t write_consistency_factor, uint32_t replication_factor) {

@@ -25,7 +25,7 @@ struct SettingsPatch {
   std::optional<uint32_t> replication_factor;
   uint32_t write_consistency_factor = 1;
   cluster::CollectionAttributes
-      attributes;  // Merged key by key. A null value removes a metadata key.
+      attributes;  // Merged key by key. A null value removes a metadata key or a hint.
 };
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body);
 

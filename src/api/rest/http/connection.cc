@@ -8,6 +8,7 @@
 #include <exception>
 #include <utility>
 
+#include "api/rest/http/compression.h"
 #include "api/rest/http/response.h"
 #include "base/logging.h"
 
@@ -32,6 +33,10 @@ constexpr std::chrono::seconds kLingerTimeMax{30};
 constexpr std::chrono::milliseconds kLingerIdleTimeout{2'000};
 
 std::string_view ToStd(beast::string_view s) { return {s.data(), s.size()}; }
+
+bool IsInflatable(beast::string_view content_encoding) {
+  return beast::iequals(content_encoding, "gzip") || beast::iequals(content_encoding, "deflate");
+}
 
 // The HttpExchange for one request on a connection.
 class ConnectionExchange final : public HttpExchange {
@@ -309,9 +314,9 @@ bool HttpConnection::AcceptHeader() {
     return false;
   }
   const auto encoding = header[http::field::content_encoding];
-  if (!encoding.empty() && !beast::iequals(encoding, "identity")) {
-    RejectRequest(
-        MakeError(Reason::kUnsupportedMediaType, "compressed request bodies are not supported"));
+  if (!encoding.empty() && !beast::iequals(encoding, "identity") && !IsInflatable(encoding)) {
+    RejectRequest(MakeError(Reason::kUnsupportedMediaType,
+                            "the supported content encodings are gzip and deflate"));
     return false;
   }
   return true;
@@ -409,7 +414,11 @@ void HttpConnection::HandleRequest() {
       .body = std::move(message.body()),
       .received_at = received_at_,
       .session = std::move(session_),
+      .accepts_gzip = AcceptsGzip(ToStd(message[http::field::accept_encoding])),
   };
+  if (!request.body.empty() && IsInflatable(message[http::field::content_encoding])) {
+    request.inflated_bytes_max = context_->options.body_bytes_max;
+  }
   if (auto preflight = context_->options.cors.HandlePreflight(
           request, ToStd(message[http::field::access_control_request_method]),
           ToStd(message[http::field::access_control_request_headers]))) {

@@ -291,7 +291,7 @@ TEST_F(HttpServerTest, RejectsMalformedHttp) {
     EXPECT_EQ(last_rejection_.exchange(0), 400);
   }
   auto compressed = Connect();
-  EXPECT_EQ(compressed->Do("PUT", "/", "abc", "Content-Encoding: gzip\r\n").status, 415);
+  EXPECT_EQ(compressed->Do("PUT", "/", "abc", "Content-Encoding: br\r\n").status, 415);
 }
 
 TEST_F(HttpServerTest, ErrorNamesTheInvalidHeader) {

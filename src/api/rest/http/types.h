@@ -38,6 +38,9 @@ struct HttpRequest {
   std::string body;
   TimePoint received_at;                             // When the header was fully received.
   std::shared_ptr<auth::Session> session = nullptr;  // See HttpServerOptions::authenticate.
+  // If `body` arrived compressed, the limit on its decompressed size. Otherwise 0.
+  size_t inflated_bytes_max = 0;
+  bool accepts_gzip = false;
 };
 
 struct HttpResponse {
@@ -57,6 +60,8 @@ class HttpExchange {
   virtual ~HttpExchange() = default;
 
   const HttpRequest& request() const { return request_; }
+  // Replaces a compressed body. Call it only before the request is passed to its handler.
+  void ReplaceBody(std::string body) { request_.body = std::move(body); }
 
   // Returns a flag that is set when the client disconnects. The pointer is valid for the lifetime
   // of the exchange. The flag is not updated while the connection's thread is busy.
@@ -84,7 +89,7 @@ class HttpExchange {
   explicit HttpExchange(HttpRequest request) : request_(std::move(request)) {}
 
  private:
-  const HttpRequest request_;
+  HttpRequest request_;
   std::atomic<bool> client_gone_{false};
 };
 

@@ -50,6 +50,7 @@ class ValueFiller {
   void Fill(PayloadType* value) { FillEnum(value, 1, 8); }
   void Fill(Tokenizer* value) { FillEnum(value, 1, 4); }
   void Fill(MemoryPlacement* value) { FillEnum(value, 1, 3); }
+  void Fill(Datatype* value) { FillEnum(value, 0, 2); }
   void Fill(VectorKind* value) { FillEnum(value, 1, 3); }
   void Fill(UpdateMode* value) { FillEnum(value, 1, 3); }
   void Fill(Access* value) { FillEnum(value, 0, 3); }

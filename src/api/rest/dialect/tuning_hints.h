@@ -1,0 +1,40 @@
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+
+// Tuning hints are the collection settings that only tune Qdrant's engine. They have no effect, but
+// clients expect to read back what they set (ADR 66).
+//
+// CollectionAttributes::tuning_hints holds them as a flat JSON object, whose keys are paths in the
+// response: "config/hnsw_config/payload_m" or "vectors/NAME/memory". Names cannot contain '/'.
+
+namespace vectron::api::rest {
+
+// Extracts the hints from the body of a request that creates or updates a collection. Returns a
+// patch for MergeTuningHints, or INVALID_ARGUMENT for a value that clients could not read back.
+StatusOr<std::string> ReadTuningHints(std::string_view body);
+
+// Applies `patch` to `stored`. Each is an empty string if it has no hints.
+Status MergeTuningHints(std::string_view patch, std::string* stored);
+
+// The stored hints of a collection, parsed for a response.
+class TuningHints {
+ public:
+  explicit TuningHints(std::string_view stored);
+
+  // Hides a hint that contradicts a real setting.
+  void Hide(const std::string& path) { values_.erase(path); }
+  // Whether there is a hint below `prefix`, which ends with '/'.
+  bool HasAny(const std::string& prefix) const;
+  // Returns the JSON object `object` with the hints below `prefix` added or replaced.
+  std::string Overlay(const std::string& prefix, std::string_view object) const;
+
+ private:
+  std::map<std::string, std::string> values_;  // From path to JSON text.
+};
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,83 @@
+#include "model/vector_values.h"
+
+#include <algorithm>
+#include <cmath>
+#include <variant>
+
+namespace vectron {
+namespace {
+
+float RoundValue(Datatype datatype, float value) {
+  if (datatype == Datatype::kUint8) return value < 1 ? 0 : std::trunc(std::min(value, 255.0f));
+  if (datatype == Datatype::kFloat32 || value == 0) return value;
+  constexpr int kFractionBits = 10;
+  constexpr int kExponentMin = -14;  // Subnormal values share this exponent.
+  const float unit = std::ldexp(1.0f, std::max(std::ilogb(value), kExponentMin) - kFractionBits);
+  return std::nearbyint(value / unit) * unit;
+}
+
+// Calls visit(vector config, values) for each dense vector and each row of a multivector.
+template <typename Vectors, typename Visit>
+void ForEachDenseRow(const CollectionConfig& config, Vectors& vectors, Visit visit) {
+  for (const VectorConfig& each : config.vectors) {
+    if (each.is_sparse()) continue;
+    for (auto& vector : vectors) {
+      if (vector.name != each.name) continue;
+      for (size_t at = 0; at + each.dimension <= vector.values.size(); at += each.dimension) {
+        visit(each, std::span(vector.values.data() + at, each.dimension));
+      }
+    }
+  }
+}
+
+}  // namespace
+
+void RoundValues(Datatype datatype, std::span<float> values) {
+  if (datatype == Datatype::kFloat32) return;
+  for (float& value : values) value = RoundValue(datatype, value);
+}
+
+void RoundVectors(const CollectionConfig& config, WriteOp* op) {
+  const auto round = [](const VectorConfig& vector, std::span<float> row) {
+    RoundValues(vector.datatype, row);
+  };
+  std::visit(
+      [&](auto& body) {
+        if constexpr (requires { body.points; }) {
+          for (Point& point : body.points) ForEachDenseRow(config, point.vectors, round);
+        }
+      },
+      *op);
+}
+
+bool HasZeroCosineVector(const CollectionConfig& config, const WriteOp& op) {
+  bool found = false;
+  const auto test = [&](const VectorConfig& vector, std::span<const float> row) {
+    const auto is_zero = [&](float value) { return RoundValue(vector.datatype, value) == 0; };
+    found |= vector.metric == Metric::kCosine && std::all_of(row.begin(), row.end(), is_zero);
+  };
+  for (const Point& point : WrittenPoints(op)) ForEachDenseRow(config, point.vectors, test);
+  return found;
+}
+
+void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVector>* vectors) {
+  ForEachDenseRow(config, *vectors, [](const VectorConfig& vector, std::span<float> row) {
+    if (vector.metric != Metric::kCosine || vector.datatype == Datatype::kUint8) return;
+    double squares = 0;
+    for (const float value : row) squares += double{value} * value;
+    // The tolerance covers rounding, so that a vector that was read back reads back the same.
+    const double tolerance = vector.datatype == Datatype::kFloat16 ? 1e-3 : 1e-6;
+    if (squares == 0 || std::abs(squares - 1) <= tolerance) return;
+    const double length = std::sqrt(squares);
+    for (float& value : row) value = static_cast<float>(value / length);
+    RoundValues(vector.datatype, row);
+  });
+}
+
+std::span<const Point> WrittenPoints(const WriteOp& op) {
+  if (const auto* upsert = std::get_if<UpsertPoints>(&op)) return upsert->points;
+  if (const auto* update = std::get_if<UpdateVectors>(&op)) return update->points;
+  return {};
+}
+
+}  // namespace vectron

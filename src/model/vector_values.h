@@ -1,0 +1,34 @@
+#pragma once
+
+#include <span>
+#include <vector>
+
+#include "model/collection.h"
+#include "model/data_ops.h"
+#include "model/point.h"
+
+// Conversions of vector components on their way into and out of a collection.
+
+namespace vectron {
+
+// Values of this magnitude or more would round to infinity as float16.
+inline constexpr float kFloat16Overflow = 65'520;
+
+// Rounds finite `values` to `datatype`. float16 rounds to the nearest IEEE 754 binary16 value, ties
+// to even. uint8 drops the fraction and saturates at 0 and 255.
+void RoundValues(Datatype datatype, std::span<float> values);
+
+// Rounds each vector of the valid write `op` to its datatype.
+void RoundVectors(const CollectionConfig& config, WriteOp* op);
+
+// Returns whether the valid write `op` stores a zero vector, after rounding, under cosine.
+bool HasZeroCosineVector(const CollectionConfig& config, const WriteOp& op);
+
+// Scales the stored cosine vectors among `vectors` to unit length, within their datatype. Zero
+// vectors, uint8 vectors and vectors that already have unit length are left unchanged.
+void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVector>* vectors);
+
+// Returns the points whose vectors `op` stores, if any.
+std::span<const Point> WrittenPoints(const WriteOp& op);
+
+}  // namespace vectron
