@@ -75,8 +75,8 @@ Status ValidateSettings(const cluster::CollectionSettings& settings) {
   if (settings.config.shard_count == 0 || settings.config.replication_factor == 0) {
     return InvalidArgument("a collection has no shards or no replicas");
   }
-  for (const std::string* json :
-       {&settings.attributes.metadata, &settings.attributes.strict_mode}) {
+  for (const std::string* json : {&settings.attributes.metadata, &settings.attributes.strict_mode,
+                                  &settings.attributes.tuning_hints}) {
     if (json->empty()) continue;
     VECTRON_RETURN_IF_ERROR(
         ValidateJsonObject(*json, {.bytes_max = cluster::kCollectionAttributesBytesMax}));

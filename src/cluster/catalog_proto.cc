@@ -324,6 +324,7 @@ void ToProto(const PublishCollection& change, pb::PublishCollection* out) {
   out->set_name(change.name);
   out->set_metadata(change.attributes.metadata);
   out->set_strict_mode(change.attributes.strict_mode);
+  out->set_tuning_hints(change.attributes.tuning_hints);
   for (const std::string& alias : change.aliases) out->add_aliases(alias);
   out->set_replace(change.replace);
 }
@@ -332,7 +333,7 @@ PublishCollection FromProto(const pb::PublishCollection& in) {
   return {.staging_name = in.staging_name(),
           .id = CollectionId(in.id()),
           .name = in.name(),
-          .attributes = {in.metadata(), in.strict_mode()},
+          .attributes = {in.metadata(), in.strict_mode(), in.tuning_hints()},
           .aliases = {in.aliases().begin(), in.aliases().end()},
           .replace = in.replace()};
 }
