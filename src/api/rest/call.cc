@@ -62,7 +62,8 @@ void Call::Send(HttpResponse response) {
   metrics_->Observe(response.status, SecondsSinceReceived());
   // For a smaller body, compression would add more latency than it saves on a fast network.
   constexpr size_t kCompressedBytesMin = 32 << 10;
-  if (!request().accepts_gzip || response.body.size() < kCompressedBytesMin) {
+  if (!request().accepts_gzip || response.streamed_bytes > 0 ||
+      response.body.size() < kCompressedBytesMin) {
     return exchange_->Respond(std::move(response));
   }
   auto compress = [exchange = exchange_, response = std::move(response)]() mutable {

@@ -319,6 +319,11 @@ bool HttpConnection::AcceptHeader() {
                             "the supported content encodings are gzip and deflate"));
     return false;
   }
+  if (streams_body_ && IsInflatable(encoding)) {
+    RejectRequest(
+        MakeError(Reason::kUnsupportedMediaType, "this route does not accept a compressed body"));
+    return false;
+  }
   return true;
 }
 

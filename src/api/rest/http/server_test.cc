@@ -111,6 +111,11 @@ TEST_F(HttpServerTest, StreamsBodiesInPieces) {
   EXPECT_EQ(client->Do("POST", "/other", std::string(1001, 'x')).status, 413);
 }
 
+TEST_F(HttpServerTest, RejectsACompressedStreamedBody) {
+  Start(StreamingOptions());
+  EXPECT_EQ(Connect()->Do("PUT", "/keep", "abc", "Content-Encoding: gzip\r\n").status, 415);
+}
+
 TEST_F(HttpServerTest, InterruptedStreamsFailOnBothSides) {
   Start(StreamingOptions());
   const std::string head = "POST /keep HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999999\r\n\r\n";
