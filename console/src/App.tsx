@@ -1,0 +1,77 @@
+import {
+  Button,
+  Container,
+  Group,
+  Paper,
+  Text,
+  useComputedColorScheme,
+  useMantineColorScheme,
+} from "@mantine/core";
+import { ErrorBoundary } from "react-error-boundary";
+import { Link, Redirect, Route, Switch, useLocation } from "wouter";
+
+import { ClusterPage } from "./cluster/ClusterPage";
+import { CollectionPage } from "./collections/CollectionPage";
+import { CollectionsPage } from "./collections/CollectionsPage";
+import { ApiKeyButton } from "./components/ApiKeyButton";
+import { ErrorAlert } from "./components/states";
+import logo from "./logo.svg";
+import { QueryPage } from "./query/QueryPage";
+
+const PAGES = { "/cluster": "Cluster", "/collections": "Collections", "/query": "Query" };
+
+export function App() {
+  const [location] = useLocation();
+  const { toggleColorScheme } = useMantineColorScheme();
+  const isDark = useComputedColorScheme() === "dark";
+  return (
+    <>
+      <Paper component="header" radius={0} style={{ borderWidth: "0 0 1px" }}>
+        <Container size="xl" py="xs">
+          <Group gap="xs">
+            <img src={logo} alt="" width={28} height={28} />
+            <Text fw={700} size="lg" mr="lg">
+              Vectron
+            </Text>
+            <Group component="nav" gap={4} mr="auto">
+              {Object.entries(PAGES).map(([path, name]) => (
+                <Button
+                  key={path}
+                  component={Link}
+                  href={path}
+                  {...(location.startsWith(path)
+                    ? { variant: "light", "aria-current": "page" }
+                    : { variant: "subtle", color: "gray" })}
+                >
+                  {name}
+                </Button>
+              ))}
+            </Group>
+            <ApiKeyButton />
+            <Button variant="default" size="xs" onClick={toggleColorScheme}>
+              {isDark ? "Light theme" : "Dark theme"}
+            </Button>
+          </Group>
+        </Container>
+      </Paper>
+      <Container component="main" size="xl" py="lg">
+        <ErrorBoundary
+          resetKeys={[location]}
+          fallbackRender={({ error }) => (
+            <ErrorAlert error={error as Error} note="Reload the page to continue." />
+          )}
+        >
+          <Switch>
+            <Route path="/cluster" component={ClusterPage} />
+            <Route path="/collections" component={CollectionsPage} />
+            <Route path="/collections/:name/:tab?">
+              {({ name, tab }) => <CollectionPage key={name} name={name} tab={tab} />}
+            </Route>
+            <Route path="/query/:name?">{({ name }) => <QueryPage name={name} />}</Route>
+            <Redirect to="/cluster" replace />
+          </Switch>
+        </ErrorBoundary>
+      </Container>
+    </>
+  );
+}

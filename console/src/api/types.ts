@@ -1,0 +1,96 @@
+// The parts of src/api/rest/openapi.json that the console uses.
+
+export interface Envelope<T> {
+  result: T;
+  /** Processing time in seconds. */
+  time: number;
+  explanations?: Explanation[];
+}
+
+export interface Explanation {
+  shard: number;
+  plan: string;
+  matching_count: number;
+  compared_count: number;
+  phases_us: Record<string, number>;
+}
+
+export type PointId = number | bigint | string;
+
+export interface Point {
+  id: PointId;
+  score?: number;
+  payload?: Record<string, unknown>;
+  vector?: unknown;
+}
+
+export interface VectorParams {
+  size: number;
+  distance: string;
+  multivector_config?: object;
+}
+
+export interface Collection {
+  status: "green" | "yellow" | "red";
+  optimizer_status: "ok" | { error: string };
+  points_count: number;
+  indexed_vectors_count: number;
+  unindexed_payloads_count?: number;
+  config: {
+    params: {
+      vectors?: VectorParams | Record<string, VectorParams>;
+      sparse_vectors?: Record<string, object>;
+      shard_number: number;
+      replication_factor: number;
+    };
+  };
+  payload_schema: Record<string, { data_type: string; points: number }>;
+}
+
+export interface Snapshot {
+  name: string;
+  size: number;
+  creation_time?: string;
+}
+
+export interface ClusterNode {
+  node_id: number;
+  http_address: string;
+  roles: string[];
+  state: "up" | "draining";
+  alive: boolean;
+  index_bytes: number;
+  store_bytes: number;
+}
+
+export interface Replica {
+  node_id: number;
+  state: "member" | "joining" | "leaving";
+  live: boolean;
+  lag: number;
+  point_count: number;
+  failure?: string;
+}
+
+/** A Raft group: a shard, or the placement group, which has no collection and no shard id. */
+export interface RaftGroup {
+  collection?: string;
+  shard_id?: number;
+  leader_node_id?: number;
+  replica_count: number;
+  blocked_reason?: string;
+  replicas: Replica[];
+}
+
+export interface ClusterStatus {
+  node_id: number;
+  placement_error?: string;
+  nodes: ClusterNode[];
+  groups: RaftGroup[];
+}
+
+/** The properties of components that show one collection. */
+export interface CollectionProps {
+  name: string;
+  collection: Collection;
+}

@@ -1,0 +1,100 @@
+import { Alert, Badge, Group, Stack, Text, Title } from "@mantine/core";
+import { useQuery } from "@tanstack/react-query";
+import { useEffect, useRef, useState } from "react";
+
+import { get } from "../api/client";
+import { pollEvery } from "../api/queries";
+import type { ClusterStatus } from "../api/types";
+import { Panel } from "../components/Panel";
+import { Loaded } from "../components/states";
+import { plural } from "../format";
+import { CONDITION_COLORS, conditionOf, describeChanges } from "./health";
+import { NodeMetrics } from "./NodeMetrics";
+import { ShardMap } from "./ShardMap";
+
+const EVENTS_MAX = 12;
+
+function Summary({ status }: { status: ClusterStatus }) {
+  const upCount = status.nodes.filter(({ alive }) => alive).length;
+  const conditions = status.groups.filter(({ collection }) => collection).map(conditionOf);
+  return (
+    <Group gap="xs" role="status">
+      <Badge size="lg" color={upCount === status.nodes.length ? "teal" : "red"}>
+        {upCount} of {plural(status.nodes.length, "node")} up
+      </Badge>
+      {Object.entries(CONDITION_COLORS).map(([name, color]) => {
+        const count = conditions.filter((condition) => condition === name).length;
+        return (
+          count > 0 && (
+            <Badge key={name} size="lg" color={color}>
+              {plural(count, "shard")} {name === "no leader" ? "without a leader" : name}
+            </Badge>
+          )
+        );
+      })}
+    </Group>
+  );
+}
+
+/** A failover is over within a second or two, so this list keeps what the map showed. */
+function Events({ status }: { status: ClusterStatus }) {
+  const [events, setEvents] = useState<{ time: string; text: string }[]>([]);
+  const previous = useRef<ClusterStatus>(null);
+  useEffect(() => {
+    // Without placement, the status is one node's view, and its changes are not the cluster's.
+    if (status.placement_error) return;
+    const time = new Date().toLocaleTimeString();
+    const changes = describeChanges(previous.current ?? status, status);
+    previous.current = status;
+    setEvents((old) => [...changes.map((text) => ({ time, text })), ...old].slice(0, EVENTS_MAX));
+  }, [status]);
+  return (
+    <Panel title="Recent changes">
+      <Stack gap={2} role="log" fz="sm">
+        {events.length === 0 && (
+          <Text inherit c="dimmed">
+            Failovers and moves appear here while this page is open.
+          </Text>
+        )}
+        {events.map(({ time, text }, index) => (
+          <div key={events.length - index}>
+            <Text span inherit c="dimmed" mr="md">
+              {time}
+            </Text>
+            {text}
+          </div>
+        ))}
+      </Stack>
+    </Panel>
+  );
+}
+
+export function ClusterPage() {
+  const query = useQuery({
+    queryKey: ["cluster"],
+    queryFn: () => get<ClusterStatus>("/cluster/status?timeout=3"),
+    refetchInterval: pollEvery(1000),
+  });
+  return (
+    <Stack>
+      <Group justify="space-between">
+        <Title size="h2">Cluster</Title>
+        {query.isSuccess && <Summary status={query.data} />}
+      </Group>
+      <Loaded query={query}>
+        {(status) => (
+          <>
+            {status.placement_error && (
+              <Alert color="red" title="Placement is unavailable">
+                {status.placement_error}. The map shows only what this node knows.
+              </Alert>
+            )}
+            <NodeMetrics nodeId={status.node_id} />
+            <ShardMap status={status} />
+            <Events status={status} />
+          </>
+        )}
+      </Loaded>
+    </Stack>
+  );
+}

@@ -1,0 +1,75 @@
+import { Button, Group, Table } from "@mantine/core";
+import { useMutation, useQuery } from "@tanstack/react-query";
+
+import { collectionPath, download, get, isUnsupported, send } from "../api/client";
+import type { CollectionProps, Snapshot } from "../api/types";
+import { confirm } from "../components/ActionForm";
+import { Panel } from "../components/Panel";
+import { Empty, ErrorAlert, Loaded } from "../components/states";
+import { formatBytes } from "../format";
+
+export function Backups({ name }: CollectionProps) {
+  const path = `${collectionPath(name)}/snapshots`;
+  const pathOf = (backup: Snapshot) => `${path}/${encodeURIComponent(backup.name)}`;
+  const list = useQuery({ queryKey: ["snapshots", name], queryFn: () => get<Snapshot[]>(path) });
+  const create = useMutation({
+    mutationFn: () => send("POST", `${path}?wait=true`),
+    onSettled: () => list.refetch(),
+  });
+  const save = useMutation({
+    mutationFn: (backup: Snapshot) => download(pathOf(backup), backup.name),
+  });
+  const remove = (backup: Snapshot) =>
+    confirm("Delete this backup?", `${backup.name} cannot be restored afterwards.`, {
+      label: "Delete",
+      danger: true,
+      action: () => send("DELETE", pathOf(backup)),
+    });
+
+  if (isUnsupported(list.error)) {
+    return (
+      <Panel title="Backups">
+        <Empty title="Backups are not available on this server">{list.error!.message}</Empty>
+      </Panel>
+    );
+  }
+  const row = (backup: Snapshot) => [
+    backup.name,
+    backup.creation_time?.slice(0, 19).replace("T", " "),
+    formatBytes(backup.size),
+    <Group gap="xs" justify="flex-end">
+      <Button
+        variant="subtle"
+        size="compact-xs"
+        loading={save.isPending && save.variables.name === backup.name}
+        onClick={() => save.mutate(backup)}
+      >
+        Download
+      </Button>
+      <Button variant="subtle" size="compact-xs" color="red" onClick={() => remove(backup)}>
+        Delete
+      </Button>
+    </Group>,
+  ];
+  return (
+    <Panel
+      title="Backups"
+      actions={
+        <Button size="xs" loading={create.isPending} onClick={() => create.mutate()}>
+          Create backup
+        </Button>
+      }
+    >
+      <ErrorAlert error={create.error ?? save.error} />
+      <Loaded query={list}>
+        {(backups) =>
+          backups.length > 0 ? (
+            <Table data={{ head: ["Name", "Created (UTC)", "Size", ""], body: backups.map(row) }} />
+          ) : (
+            <Empty title="No backups yet">A backup is a snapshot of the whole collection.</Empty>
+          )
+        }
+      </Loaded>
+    </Panel>
+  );
+}

@@ -1,0 +1,74 @@
+import { Alert, Code, Progress, SimpleGrid, Stack, Table, Text } from "@mantine/core";
+
+import { toJson } from "../api/json";
+import type { Collection, CollectionProps } from "../api/types";
+import { vectorFields } from "../api/vectors";
+import { Panel, Stat } from "../components/Panel";
+import { formatCount, plural } from "../format";
+
+function IndexingProgress({ collection }: { collection: Collection }) {
+  const { status, points_count, indexed_vectors_count, unindexed_payloads_count } = collection;
+  // An upper bound, because a point need not have every vector.
+  const total = points_count * vectorFields(collection).length;
+  const percent =
+    status === "green" ? 100 : Math.min(99, Math.floor((100 * indexed_vectors_count) / total) || 0);
+  const payloads = unindexed_payloads_count
+    ? `, ${plural(unindexed_payloads_count, "payload")} left`
+    : "";
+  return (
+    <Stat
+      label="Indexed"
+      value={`${percent}%`}
+      note={plural(indexed_vectors_count, "vector") + payloads}
+    >
+      <Progress value={percent} animated={status === "yellow"} aria-label="Indexing progress" />
+    </Stat>
+  );
+}
+
+export function Overview({ collection }: CollectionProps) {
+  const { config, optimizer_status } = collection;
+  const vectors = vectorFields(collection).map(({ name, kind, size, distance }) => [
+    name || "(unnamed)",
+    kind,
+    size,
+    distance,
+  ]);
+  const indexes = Object.entries(collection.payload_schema).map(([field, index]) => [
+    field,
+    index.data_type,
+    formatCount(index.points),
+  ]);
+  return (
+    <>
+      {optimizer_status !== "ok" && <Alert color="red">{optimizer_status.error}</Alert>}
+      <SimpleGrid cols={{ base: 2, md: 4 }}>
+        <Stat label="Points" value={formatCount(collection.points_count)} />
+        <IndexingProgress collection={collection} />
+        <Stat label="Shards" value={formatCount(config.params.shard_number)} />
+        <Stat label="Replicas per shard" value={formatCount(config.params.replication_factor)} />
+      </SimpleGrid>
+      <SimpleGrid cols={{ base: 1, md: 2 }}>
+        <Stack>
+          <Panel title="Vectors">
+            <Table data={{ head: ["Name", "Kind", "Dimension", "Distance"], body: vectors }} />
+          </Panel>
+          <Panel title="Payload indexes">
+            {indexes.length > 0 ? (
+              <Table data={{ head: ["Field", "Type", "Points"], body: indexes }} />
+            ) : (
+              <Text size="sm" c="dimmed">
+                None. Filters work without an index, but an index makes them faster.
+              </Text>
+            )}
+          </Panel>
+        </Stack>
+        <Panel title="Settings">
+          <Code block mah={420} tabIndex={0}>
+            {toJson(config, 2)}
+          </Code>
+        </Panel>
+      </SimpleGrid>
+    </>
+  );
+}

@@ -1,0 +1,76 @@
+// Payloads are untrusted. They are only ever rendered as React text, never as HTML or links.
+
+import { Anchor, Button, Code, Table, Text } from "@mantine/core";
+import { modals } from "@mantine/modals";
+
+import { toJson } from "../api/json";
+import type { Point } from "../api/types";
+import { truncate } from "../format";
+
+export function showPoint({ id, payload }: Point) {
+  modals.open({
+    title: `Point ${id}`,
+    size: "lg",
+    children: (
+      <Code block style={{ whiteSpace: "pre-wrap", overflowWrap: "anywhere" }}>
+        {truncate(toJson(payload ?? {}, 2), 200_000)}
+      </Code>
+    ),
+  });
+}
+
+function PayloadPreview({ payload }: Pick<Point, "payload">) {
+  return (
+    <Text size="sm" lineClamp={2} style={{ overflowWrap: "anywhere" }}>
+      {Object.entries(payload ?? {})
+        .slice(0, 20)
+        .map(([key, value]) => (
+          <Text span inherit key={key} mr="md">
+            <Text span inherit c="dimmed">
+              {truncate(key, 50)}:
+            </Text>{" "}
+            <bdi>{truncate(typeof value === "string" ? value : toJson(value), 200)}</bdi>
+          </Text>
+        ))}
+    </Text>
+  );
+}
+
+export function PointTable(props: { points: Point[]; onFindSimilar?: (point: Point) => void }) {
+  const { points, onFindSimilar } = props;
+  const hasScores = points.some(({ score }) => score !== undefined);
+  return (
+    <Table highlightOnHover>
+      <Table.Thead>
+        <Table.Tr>
+          <Table.Th miw={80}>ID</Table.Th>
+          {hasScores && <Table.Th miw={90}>Score</Table.Th>}
+          <Table.Th w="100%">Payload</Table.Th>
+          {onFindSimilar && <Table.Td />}
+        </Table.Tr>
+      </Table.Thead>
+      <Table.Tbody>
+        {points.map((point) => (
+          <Table.Tr key={toJson(point.id)}>
+            <Table.Td style={{ whiteSpace: "nowrap" }}>
+              <Anchor component="button" size="sm" onClick={() => showPoint(point)}>
+                {truncate(String(point.id), 40)}
+              </Anchor>
+            </Table.Td>
+            {hasScores && <Table.Td>{Number(point.score).toPrecision(6)}</Table.Td>}
+            <Table.Td>
+              <PayloadPreview payload={point.payload} />
+            </Table.Td>
+            {onFindSimilar && (
+              <Table.Td>
+                <Button variant="subtle" size="compact-xs" onClick={() => onFindSimilar(point)}>
+                  Find similar
+                </Button>
+              </Table.Td>
+            )}
+          </Table.Tr>
+        ))}
+      </Table.Tbody>
+    </Table>
+  );
+}

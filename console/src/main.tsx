@@ -1,0 +1,39 @@
+import "@mantine/core/styles.css";
+import "./style.css";
+
+import { createTheme, MantineProvider } from "@mantine/core";
+import { ModalsProvider } from "@mantine/modals";
+import { QueryClientProvider } from "@tanstack/react-query";
+import { StrictMode } from "react";
+import { createRoot } from "react-dom/client";
+import { Router } from "wouter";
+import { useHashLocation } from "wouter/use-hash-location";
+
+import { queryClient } from "./api/queries";
+import { App } from "./App";
+
+const theme = createTheme({
+  primaryColor: "indigo",
+  primaryShade: 7,
+  defaultRadius: "md",
+  respectReducedMotion: true,
+  components: {
+    Badge: { defaultProps: { variant: "light", tt: "none" } },
+    Modal: { defaultProps: { closeButtonProps: { "aria-label": "Close" } } },
+    Paper: { defaultProps: { withBorder: true } },
+  },
+});
+
+createRoot(document.getElementById("root")!).render(
+  <StrictMode>
+    <MantineProvider theme={theme} defaultColorScheme="auto">
+      <QueryClientProvider client={queryClient}>
+        <Router hook={useHashLocation}>
+          <ModalsProvider>
+            <App />
+          </ModalsProvider>
+        </Router>
+      </QueryClientProvider>
+    </MantineProvider>
+  </StrictMode>,
+);

@@ -1,0 +1,54 @@
+import { Badge, ColorSwatch, Group, Progress, Table, Text } from "@mantine/core";
+
+import type { Explanation } from "../api/types";
+import { PALETTE } from "../components/charts";
+import { Panel } from "../components/Panel";
+import { formatCount, formatSeconds, sum } from "../format";
+
+const totalUs = ({ phases_us }: Explanation) => sum(Object.values(phases_us));
+
+/** Draws each step of a query on each shard. All bars have the same scale. */
+export function Explanations({ steps }: { steps: Explanation[] }) {
+  const phases = [...new Set(steps.flatMap(({ phases_us }) => Object.keys(phases_us)))];
+  const colorOf = (phase: string) => PALETTE[phases.indexOf(phase) % PALETTE.length];
+  const longestUs = Math.max(1, ...steps.map(totalUs));
+  const row = (step: Explanation) => [
+    step.shard,
+    <Badge miw="max-content">{step.plan}</Badge>,
+    formatCount(step.matching_count),
+    formatCount(step.compared_count),
+    <Group gap="xs" wrap="nowrap">
+      <Progress.Root size="lg" flex={1} miw={140}>
+        {Object.entries(step.phases_us).map(([phase, us]) => (
+          <Progress.Section
+            key={phase}
+            value={(100 * us) / longestUs}
+            color={colorOf(phase)}
+            title={`${phase}: ${formatSeconds(us / 1e6)}`}
+          />
+        ))}
+      </Progress.Root>
+      <Text size="xs" w={60} ta="right">
+        {formatSeconds(totalUs(step) / 1e6)}
+      </Text>
+    </Group>,
+  ];
+  const legend = phases.map((phase) => (
+    <Group key={phase} gap={4} fz="xs">
+      <ColorSwatch color={colorOf(phase)} size={10} withShadow={false} />
+      {phase}
+    </Group>
+  ));
+  return (
+    <Panel title="Execution by shard" actions={legend}>
+      <Table.ScrollContainer minWidth={0} maxHeight={320} type="native">
+        <Table
+          data={{
+            head: ["Shard", "Plan", "Matching", "Compared", "Time"],
+            body: [...steps].sort((a, b) => a.shard - b.shard).map(row),
+          }}
+        />
+      </Table.ScrollContainer>
+    </Panel>
+  );
+}

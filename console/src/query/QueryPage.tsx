@@ -1,0 +1,69 @@
+import { Anchor, Group, NativeSelect, Stack, Title } from "@mantine/core";
+import { useQuery } from "@tanstack/react-query";
+import { Link, Redirect, useLocation } from "wouter";
+
+import { useCollection, useCollectionNames } from "../api/queries";
+import type { CollectionProps } from "../api/types";
+import { Empty, Loaded } from "../components/states";
+import { loadExamples } from "./examples";
+import { QueryForm } from "./QueryForm";
+
+const pathOf = (name: string) => `/query/${encodeURIComponent(name)}`;
+
+function WithExamples({ name, collection }: CollectionProps) {
+  const query = useQuery({
+    queryKey: ["examples", name],
+    queryFn: () => loadExamples(name, collection),
+  });
+  return (
+    <Loaded query={query}>
+      {(examples) => <QueryForm name={name} collection={collection} examples={examples} />}
+    </Loaded>
+  );
+}
+
+function WithCollection({ name }: { name: string }) {
+  return (
+    <Loaded query={useCollection(name)}>
+      {(collection) => <WithExamples name={name} collection={collection} />}
+    </Loaded>
+  );
+}
+
+export function QueryPage({ name }: { name?: string }) {
+  const [, navigate] = useLocation();
+  const names = useCollectionNames();
+  return (
+    <Stack>
+      <Group>
+        <Title size="h2">Query</Title>
+        {name && (
+          <NativeSelect
+            aria-label="Collection"
+            data={[...new Set([...(names.data ?? []), name])]}
+            value={name}
+            onChange={(event) => navigate(pathOf(event.target.value))}
+          />
+        )}
+      </Group>
+      {name ? (
+        <WithCollection key={name} name={name} />
+      ) : (
+        <Loaded query={names}>
+          {([first]) =>
+            first ? (
+              <Redirect to={pathOf(first)} replace />
+            ) : (
+              <Empty title="Nothing to query yet">
+                <Anchor component={Link} href="/collections" inherit>
+                  Create a collection
+                </Anchor>{" "}
+                first.
+              </Empty>
+            )
+          }
+        </Loaded>
+      )}
+    </Stack>
+  );
+}
