@@ -110,8 +110,13 @@ void PrintReadyBanner(const server::Node& node, const server::DataDir* dir) {
           : fmt::format("{} of cluster {}, internal address {}", identity.node.value(),
                         identity.cluster_id, address.empty() ? "none" : address);
   fmt::print(
-      "vectron {} is ready, pid {}\n  data   {}\n  REST   {}\n  gRPC   {}\n  node   "
-      "{}\nPress Ctrl-C or send SIGTERM to stop.\n",
+      "vectron {0} is ready, pid {1}\n"
+      "  data     {2}\n"
+      "  REST     {3}\n"
+      "  console  {3}/dashboard\n"
+      "  gRPC     {4}\n"
+      "  node     {5}\n"
+      "Press Ctrl-C or send SIGTERM to stop.\n",
       server::Version(), getpid(), dir == nullptr ? "none" : dir->path(), node.http_url(),
       node.grpc_address(), member);
   std::fflush(stdout);

@@ -13,7 +13,12 @@ PATH_PARAMETERS = {
     "name": "team-a",
     "field_name": "color",
     "key_name": "storefront",
+    "node_id": 1,
+    "shard_id": 16,
+    "file": "index.html",
 }
+# These need several nodes, so tests/console runs them.
+CLUSTER_OPERATIONS = {"drain_node", "move_replica"}
 
 
 def convert_nullable(node):
@@ -59,7 +64,8 @@ def shoes(shared_server):
 
 
 @pytest.mark.parametrize(
-    "operation_id", sorted(OPERATIONS.keys() - {"create_collection", *KEY_OPERATIONS})
+    "operation_id",
+    sorted(OPERATIONS.keys() - {"create_collection", *KEY_OPERATIONS, *CLUSTER_OPERATIONS}),
 )
 def test_example(shoes, operation_id):
     send_example(shoes, operation_id)

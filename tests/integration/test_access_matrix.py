@@ -30,6 +30,8 @@ REST_RULES = {
     "GET /healthz": PUBLIC,
     "GET /livez": PUBLIC,
     "GET /readyz": PUBLIC,
+    "GET /dashboard": PUBLIC,
+    "GET /dashboard/{file}": PUBLIC,
     "GET /": AUTHENTICATED,
     "GET /openapi.json": AUTHENTICATED,
     "GET /collections": AUTHENTICATED,
@@ -38,6 +40,10 @@ REST_RULES = {
     "GET /telemetry": READ_CLUSTER,
     "GET /cluster": READ_CLUSTER,
     "GET ~/cluster": READ_CLUSTER,
+    "GET /cluster/status": READ_CLUSTER,
+    "PUT /cluster/nodes/{node_id}/drain": MANAGE_CLUSTER,
+    "DELETE /cluster/nodes/{node_id}/drain": MANAGE_CLUSTER,
+    "POST /cluster/shards/{shard_id}/move": MANAGE_CLUSTER,
     "GET /cluster/keys": MANAGE_CLUSTER,
     "PUT /cluster/keys/{key_name}": MANAGE_CLUSTER,
     "DELETE /cluster/keys/{key_name}": MANAGE_CLUSTER,
@@ -164,6 +170,8 @@ OPERATIONS = {
 }
 PARAMETERS = {"id": 1, "name": "team-a", "field_name": "color", "key_name": "example"}
 PARAMETERS |= {"backup_name": "missing", "snapshot_name": "missing", "job_id": "missing"}
+# The node and the shard do not exist, so the shared server is never drained.
+PARAMETERS |= {"node_id": 999, "shard_id": 999, "file": "index.html"}
 GRPC_DENIALS = {"UNAUTHENTICATED": 401, "PERMISSION_DENIED": 403, "COLLECTION_NOT_FOUND": 404}
 
 

@@ -5,6 +5,7 @@ configure_file(openapi.cc.in openapi.cc @ONLY)
 
 vectron_library(vectron_api_rest
   SOURCES
+    admin_routes.cc
     alias_routes.cc
     api_key_routes.cc
     backup_call.cc
@@ -13,6 +14,7 @@ vectron_library(vectron_api_rest
     call_options.cc
     cluster_routes.cc
     collection_routes.cc
+    console_routes.cc
     dialect/backup_json.cc
     dialect/cluster_json.cc
     dialect/collection_json.cc
@@ -28,6 +30,7 @@ vectron_library(vectron_api_rest
     dialect/query_kinds.cc
     dialect/query_vector.cc
     dialect/settings_json.cc
+    dialect/status_json.cc
     dialect/tuning_hints.cc
     dialect/vector_json.cc
     dialect/write_json.cc
@@ -52,7 +55,7 @@ vectron_library(vectron_api_rest
     write_report.cc
     write_routes.cc
     "${CMAKE_CURRENT_BINARY_DIR}/openapi.cc"
-  DEPS vectron_auth vectron_gateway
+  DEPS vectron_auth vectron_console vectron_gateway
   PRIVATE_DEPS vectron_backup vectron_net Boost::headers ZLIB::ZLIB)
 target_compile_definitions(vectron_api_rest PRIVATE VECTRON_VERSION="${PROJECT_VERSION}")
 
@@ -60,6 +63,7 @@ vectron_test(rest_test
   SOURCES
     testing/fake_gateway.cc
     cluster_routes_test.cc
+    console_routes_test.cc
     dialect/decode_budget_test.cc
     http/cors_test.cc
     http/media_type_test.cc

@@ -96,5 +96,51 @@ TEST_F(ClusterRoutesTest, ReportsShardLocationsAndTransfers) {
   EXPECT_EQ(Error("GET", "/collections/nowhere/cluster").substr(0, 3), "404");
 }
 
+TEST_F(ClusterRoutesTest, StatusReportsNodesLeadersAndLag) {
+  Status status = Cluster();
+  status.nodes[0].info.addresses.http = "10.0.0.1:6333";
+  status.nodes[0].replicas.resize(2, {.stats = {.index_bytes = 5, .store_bytes = 7}});
+  status.nodes[1].info.state = cluster::NodeState::kDraining;
+  status.nodes[1].info.roles = {.placement = false, .worker = true, .gateway = false};
+  status.nodes[1].alive = false;
+  status.nodes[2].info.state = cluster::NodeState::kRemoved;
+  status.groups[0] = {.group = kPlacementGroup, .replica_count = 3};
+  Status::Group& shard = status.groups.emplace_back(
+      Shard(16, {ReplicaOnNode(1, ReplicaState::kJoining), ReplicaOnNode(2)}));
+  shard.replica_count = 2;
+  shard.blocked_reason = "no spare node";
+  shard.replicas[0].lag = 4;
+  shard.replicas[0].point_count = 9;
+  shard.replicas[1].live = false;
+  shard.replicas[1].failure = "corrupt";
+  status.placement_error = "no quorum";
+  gateway_.SetClusterStatus(status);
+  EXPECT_EQ(
+      Result("GET", "/cluster/status"),
+      R"({"node_id":1,"placement_error":"no quorum","nodes":[)"
+      R"({"node_id":1,"http_address":"10.0.0.1:6333","roles":["placement","worker","gateway"],)"
+      R"("state":"up","alive":true,"index_bytes":10,"store_bytes":14},)"
+      R"({"node_id":2,"http_address":"","roles":["worker"],)"
+      R"("state":"draining","alive":false,"index_bytes":0,"store_bytes":0}],)"
+      R"("groups":[{"replica_count":3,"replicas":[]},)"
+      R"({"collection":"c","shard_id":16,"leader_node_id":2,"blocked_reason":"no spare node",)"
+      R"("replica_count":2,"replicas":[)"
+      R"({"node_id":1,"state":"joining","live":true,"lag":4,"point_count":9},)"
+      R"({"node_id":2,"state":"member","live":false,"lag":0,"point_count":0,)"
+      R"("failure":"corrupt"}]}]})");
+}
+
+// tests/console drains and moves on a real cluster.
+TEST_F(ClusterRoutesTest, DrainAndMoveRejectInvalidRequests) {
+  for (const char* id : {"x", "-1", "1x", "18446744073709551616"}) {
+    EXPECT_THAT(Error("PUT", fmt::format("/cluster/nodes/{}/drain", id)),
+                HasSubstr("must be an unsigned integer"));
+  }
+  EXPECT_EQ(Do("POST", "/cluster/nodes/1/drain").status, 405);
+  EXPECT_THAT(Error("POST", "/cluster/shards/16/move", R"({"from_node_id":1})"),
+              HasSubstr("'to_node_id' is missing"));
+  EXPECT_THAT(Error("POST", "/cluster/shards/16/move", R"({"to":1})"), HasSubstr("unknown field"));
+}
+
 }  // namespace
 }  // namespace vectron::api::rest

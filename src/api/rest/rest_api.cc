@@ -48,6 +48,8 @@ RestServer::RestServer(const RestOptions& options, auth::AccessControl* access,
   AddServiceRoutes(context_, &router_);
   AddClusterRoutes(context_, &router_);
   AddApiKeyRoutes(context_, &router_);
+  AddAdminRoutes(context_, &router_);
+  AddConsoleRoutes(options.console_files, &router_);
   AddAliasRoutes(context_, &router_);
   AddCollectionRoutes(context_, &router_);
   AddPointRoutes(context_, &router_);

@@ -3,8 +3,10 @@
 #include <chrono>
 #include <functional>
 #include <memory>
+#include <span>
 #include <string>
 
+#include "api/rest/console_files.h"
 #include "api/rest/http/server.h"
 #include "api/rest/router.h"
 #include "auth/access_control.h"
@@ -30,6 +32,7 @@ struct RestOptions {
   ReadinessSource readiness = [] { return std::string(); };
   Budget::Options decode_budget = {};        // Per request; see DecodeScope.
   backup::BackupService* backups = nullptr;  // Must outlive the server.
+  std::span<const ConsoleFile> console_files = EmbeddedConsoleFiles();  // Must outlive the server.
 };
 
 // Dependencies of the route handlers. The pointees must outlive the server. Handlers reach the
@@ -89,6 +92,8 @@ class RestServer {
 void AddServiceRoutes(const RestContext& context, Router* router);
 void AddClusterRoutes(const RestContext& context, Router* router);
 void AddApiKeyRoutes(const RestContext& context, Router* router);
+void AddAdminRoutes(const RestContext& context, Router* router);
+void AddConsoleRoutes(std::span<const ConsoleFile> files, Router* router);
 void AddAliasRoutes(const RestContext& context, Router* router);
 void AddCollectionRoutes(const RestContext& context, Router* router);
 void AddPointRoutes(const RestContext& context, Router* router);

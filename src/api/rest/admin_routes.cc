@@ -1,0 +1,87 @@
+#include <fmt/format.h>
+
+#include <charconv>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "api/rest/call_options.h"
+#include "api/rest/dialect/fields.h"
+#include "api/rest/dialect/status_json.h"
+#include "api/rest/rest_api.h"
+
+// Routes for operating the cluster, which the web console uses. Qdrant does not have them.
+
+namespace vectron::api::rest {
+namespace {
+
+// Parses the route's first path parameter as a node id or a shard id.
+template <typename Id>
+StatusOr<Id> NumericIdOf(const Call& call) {
+  const std::string& text = call.param(0);
+  const char* const end = text.data() + text.size();
+  uint64_t value = 0;
+  const std::from_chars_result parsed = std::from_chars(text.data(), end, value);
+  if (parsed.ec == std::errc() && parsed.ptr == end) return Id(value);
+  return InvalidArgument(fmt::format("the id is '{}', but must be an unsigned integer", text));
+}
+
+StatusOr<cluster::MoveReplica> ParseMoveReplica(ShardId shard, std::string_view body) {
+  std::optional<uint64_t> from;
+  std::optional<uint64_t> to;
+  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+    if (key == "from_node_id") return json->ReadUint(&from.emplace());
+    if (key == "to_node_id") return json->ReadUint(&to.emplace());
+    return json->UnknownField(key);
+  }));
+  if (!from.has_value()) return InvalidArgument("'from_node_id' is missing");
+  if (!to.has_value()) return InvalidArgument("'to_node_id' is missing");
+  return cluster::MoveReplica{shard, NodeId(*from), NodeId(*to)};
+}
+
+void SubmitClusterChange(const RestContext& context, const CallPtr& call,
+                         cluster::ClusterChange change) {
+  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  call->session()->ChangeCluster(std::move(change), options.deadline,
+                                 Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
+}
+
+void GetClusterStatus(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
+                         ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
+  call->session()->ClusterStatus(
+      options.deadline,
+      Then<cluster::ClusterStatus>(call, [call](const cluster::ClusterStatus& status) {
+        call->SendOk(WriteClusterStatus(status, call->session()->node()));
+      }));
+}
+
+template <typename Change>
+void ChangeNodeState(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const NodeId node, NumericIdOf<NodeId>(*call));
+  SubmitClusterChange(context, call, Change{node});
+}
+
+void MoveShardReplica(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const ShardId shard, NumericIdOf<ShardId>(*call));
+  VECTRON_ASSIGN_OR_SEND(call, const cluster::MoveReplica move,
+                         ParseMoveReplica(shard, call->request().body));
+  SubmitClusterChange(context, call, move);
+}
+
+}  // namespace
+
+void AddAdminRoutes(const RestContext& context, Router* router) {
+  const auto add = RouteAdder(context, router);
+  add("GET", "/cluster/status", RouteBody::kNone, GetClusterStatus);
+  // PUT, because any web page can make a browser send a POST that has no body.
+  constexpr char kDrain[] = "/cluster/nodes/{node_id}/drain";
+  add("PUT", kDrain, RouteBody::kNone, ChangeNodeState<cluster::DrainNode>);
+  add("DELETE", kDrain, RouteBody::kNone, ChangeNodeState<cluster::UndrainNode>);
+  add("POST", "/cluster/shards/{shard_id}/move", RouteBody::kJson, MoveShardReplica);
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,60 @@
+#include <fmt/format.h>
+
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "api/rest/console_files.h"
+#include "api/rest/rest_api.h"
+
+// Routes for the files of the web console (docs/adr/0063-web-console.md). They hold no data, and a
+// browser must load them before it can ask for an API key.
+
+namespace vectron::api::rest {
+namespace {
+
+constexpr std::string_view kConsoleIndex = "index.html";
+
+// Inline styles are allowed because the component library and the editor create style elements.
+constexpr char kConsolePolicy[] =
+    "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self'; "
+    "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+const char* ConsoleMediaType(std::string_view name) {
+  if (name.ends_with(".html")) return "text/html; charset=utf-8";
+  if (name.ends_with(".js")) return "text/javascript; charset=utf-8";
+  if (name.ends_with(".css")) return "text/css; charset=utf-8";
+  if (name.ends_with(".svg")) return "image/svg+xml";
+  return "application/octet-stream";
+}
+
+// `name` is only compared with the names of `files`. It never reaches the file system.
+void SendConsoleFile(std::span<const ConsoleFile> files, std::string_view name, Call* call) {
+  for (const ConsoleFile& file : files) {
+    if (file.name != name) continue;
+    const char* caching = name == kConsoleIndex ? "no-cache" : "max-age=31536000, immutable";
+    return call->Send({.content_type = ConsoleMediaType(name),
+                       .body = std::string(file.content),
+                       .headers = {{"Cache-Control", caching},
+                                   {"Content-Security-Policy", kConsolePolicy},
+                                   {"Referrer-Policy", "no-referrer"},
+                                   {"X-Content-Type-Options", "nosniff"}}});
+  }
+  call->SendError(MakeError(Reason::kUnknownRoute,
+                            files.empty() ? "this binary was built without the web console"
+                                          : fmt::format("the console has no file '{}'", name)));
+}
+
+}  // namespace
+
+void AddConsoleRoutes(std::span<const ConsoleFile> files, Router* router) {
+  router->AddPublic("/dashboard", [files](const CallPtr& call) {
+    SendConsoleFile(files, kConsoleIndex, call.get());
+  });
+  router->AddPublic("/dashboard/{file}", [files](const CallPtr& call) {
+    SendConsoleFile(files, call->param(0), call.get());
+  });
+}
+
+}  // namespace vectron::api::rest
