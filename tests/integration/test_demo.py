@@ -36,7 +36,7 @@ def texmex_set(vectors, binary, tmp_path_factory):
     return directory
 
 
-def test_demo_prints_its_table_and_writes_its_report(binary, texmex_set, tmp_path):
+def test_demo_prints_its_table_and_writes_its_report(binary, texmex_set, tmp_path, make_server):
     done = subprocess.run(
         [
             ROOT / "scripts" / "demo",
@@ -63,6 +63,10 @@ def test_demo_prints_its_table_and_writes_its_report(binary, texmex_set, tmp_pat
     report = (tmp_path / "out" / "report.html").read_text()
     assert report.count("data:image/png;base64,") == 60 * 11
     assert "http://" not in report and "https://" not in report
+    kept = tmp_path / "out" / "demo-data"
+    assert done.stdout.endswith(f" serve --data-dir {kept}\n")
+    _, body = make_server(data_dir=kept).start().http("GET", "/collections/demo")
+    assert body["result"]["points_count"] == 6000
 
 
 def test_demo_reports_a_missing_data_file(binary, tmp_path):

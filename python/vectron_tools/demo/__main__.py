@@ -7,13 +7,14 @@ measures search recall and speed. It then kills the server with SIGKILL and veri
 restarted server has every point and returns the same results. Finally it loads the data into a
 three-node cluster and kills one node under load.
 
-Prints a table and writes OUT/report.html. Always stops the servers that it started, and exits with
-a nonzero status if any check fails.
+Prints a table, writes OUT/report.html and leaves the single server's data in OUT/demo-data. Always
+stops the servers that it started, and exits with a nonzero status if any check fails.
 """
 
 import argparse
 import json
 import pathlib
+import shlex
 import shutil
 import signal
 import subprocess
@@ -47,7 +48,7 @@ def parse_arguments():
         "--binary", default=BUILD_DIR / "release" / "vectron", help="path of the vectron binary"
     )
     parser.add_argument(
-        "--out", default=BUILD_DIR / "demo", type=pathlib.Path, help="directory for report.html"
+        "--out", default=BUILD_DIR / "demo", type=pathlib.Path, help="directory for the results"
     )
     parser.add_argument("--keep", action="store_true", help="keep the temporary directory")
     return parser.parse_args()
@@ -220,6 +221,29 @@ def crash_and_restart(server, data, directory):
     return {"restart_s": restart_s, "points": checked["points"], "identical_searches": sample_count}
 
 
+def add_labels(server, data):
+    """Stores each point's class, if the data set has classes, for the console to color by."""
+    for label, name in enumerate(texmex.FASHION_LABELS):
+        rows = [row for row, each in enumerate(data.base_labels or ()) if each == label]
+        for start in range(0, len(rows), 1000):
+            status, body = server.http(
+                "POST",
+                f"/collections/{COLLECTION}/points/payload",
+                {"payload": {"label": name}, "points": rows[start : start + 1000]},
+            )
+            if status != 200:
+                raise DemoFailed(f"storing the labels failed: {body}")
+
+
+def keep_data(arguments, data_dir):
+    """Moves the stopped server's data to the output directory and tells how to open it."""
+    kept = arguments.out / "demo-data"
+    shutil.rmtree(kept, ignore_errors=True)
+    shutil.move(data_dir, kept)
+    say("\nTo explore this data in the web console at http://127.0.0.1:6333/dashboard, run:\n")
+    say("  " + shlex.join([str(arguments.binary), "serve", "--data-dir", str(kept)]))
+
+
 def table(data, ingested, found, runs, restart):
     points, acked_s = ingested["acked_points"], ingested["acked_seconds"]
     indexed_s = ingested["indexed_seconds"]
@@ -269,6 +293,7 @@ def run(arguments, directory):
         found, runs = search(server, data, directory)
         restart = crash_and_restart(server, data, directory)
         rows = table(data, ingested, found, runs, restart)
+        add_labels(server, data)
         code = server.stop()
         if code != 0:
             raise DemoFailed(f"the server exited with {code} after SIGTERM")
@@ -288,6 +313,7 @@ def run(arguments, directory):
     )
     print_table(rows)
     say(f"\nReport with example search results: {report}")
+    keep_data(arguments, server.data_dir)
 
 
 def main():
