@@ -8,7 +8,7 @@ import urllib.parse
 
 from vectron_tools import ROOT
 
-TOP_LEVEL = "bench|cmake|deploy|docs|examples|fuzz|proto|python|scripts|src|tests"
+TOP_LEVEL = "bench|cmake|console|deploy|docs|examples|fuzz|proto|python|scripts|src|tests"
 
 
 def read_tracked(*pathspecs):
