@@ -213,12 +213,10 @@ class Pruner {
     constexpr uint64_t kTrieNodeWork = 4 * work::kLookup;  // allocates a node and its table
     TrieNode root;
     for (const PayloadPath& path : paths) {
-      TrieNode* at = &root;
       for (const Step& step : path.steps) {
         VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(kTrieNodeWork + step.key.size()));
-        at = at->Add(step);
       }
-      at->is_end = true;
+      root.Enter(&path, 0);
     }
     scanner_.SkipSpace();
     VECTRON_RETURN_IF_ERROR(Copy({&root}));
@@ -227,13 +225,24 @@ class Pruner {
 
  private:
   // A node in a trie of all paths. Each member of a large payload may have to be looked up among
-  // thousands of paths.
+  // thousands of paths. A node is far larger than its step, so its children are created only when
+  // the payload reaches it.
   struct TrieNode {
     StringMap<std::unique_ptr<TrieNode>> keys;
     absl::flat_hash_map<uint64_t, std::unique_ptr<TrieNode>> elements;
     std::unique_ptr<TrieNode> every_element;
+    std::vector<const PayloadPath*> unexpanded;  // Continue below this node, but have no child yet.
+    size_t depth = 0;                            // The number of steps that lead here.
     bool is_end = false;
 
+    void Enter(const PayloadPath* path, size_t step_count) {
+      depth = step_count;
+      if (path->steps.size() == depth) {
+        is_end = true;
+      } else {
+        unexpanded.push_back(path);
+      }
+    }
     TrieNode* Add(const Step& step) {
       std::unique_ptr<TrieNode>& next = step.kind == Step::Kind::kKey       ? keys[step.key]
                                         : step.kind == Step::Kind::kElement ? elements[step.element]
@@ -242,14 +251,25 @@ class Pruner {
       return next.get();
     }
     bool has_children() const {
-      return !keys.empty() || !elements.empty() || every_element != nullptr;
+      return !unexpanded.empty() || !keys.empty() || !elements.empty() || every_element != nullptr;
     }
   };
   // The trie nodes that match the current value. There can be several, because an element matches
   // both "[2]" and "[]".
-  using TrieNodes = std::vector<const TrieNode*>;
+  using TrieNodes = std::vector<TrieNode*>;
+
+  Status Expand(TrieNode* node) {
+    if (node->unexpanded.empty()) return OkStatus();
+    // Includes the node's slot in the table of its parent.
+    VECTRON_RETURN_IF_ERROR(memory_.Add(node->unexpanded.size() * 2 * sizeof(TrieNode)));
+    for (const PayloadPath* path : std::exchange(node->unexpanded, {})) {
+      node->Add(path->steps[node->depth])->Enter(path, node->depth + 1);
+    }
+    return OkStatus();
+  }
 
   Status Copy(const TrieNodes& nodes) {
+    for (TrieNode* node : nodes) VECTRON_RETURN_IF_ERROR(Expand(node));
     if (scanner_.Peek() == '{') return CopyObject(nodes);
     return scanner_.Peek() == '[' ? CopyArray(nodes) : CopyWhole();
   }
@@ -277,7 +297,7 @@ class Pruner {
       bool is_listed = false;
       for (const TrieNode* node : nodes) {
         const auto next = node->keys.find(key);
-        if (next != node->keys.end()) is_listed |= Follow(*next->second, &children);
+        if (next != node->keys.end()) is_listed |= Follow(next->second.get(), &children);
       }
       VECTRON_RETURN_IF_ERROR(CopyPart(children, is_listed, raw.data()));
       scanner_.SkipSpace();
@@ -297,10 +317,11 @@ class Pruner {
       TrieNodes children;
       bool is_listed = false;
       for (const TrieNode* node : nodes) {
-        if (node->every_element != nullptr) is_listed |= Follow(*node->every_element, &children);
+        if (node->every_element != nullptr)
+          is_listed |= Follow(node->every_element.get(), &children);
         const auto next = node->elements.find(i);
         if (next == node->elements.end()) continue;
-        const bool is_end = Follow(*next->second, &children);
+        const bool is_end = Follow(next->second.get(), &children);
         // A path that ends in an array index never removes the element.
         is_listed |= is_end && keep_ == Keep::kListed;
       }
@@ -314,9 +335,9 @@ class Pruner {
   }
 
   // Adds `next` to `children` if it has children. Returns whether a path ends at `next`.
-  static bool Follow(const TrieNode& next, TrieNodes* children) {
-    if (next.has_children()) children->push_back(&next);
-    return next.is_end;
+  static bool Follow(TrieNode* next, TrieNodes* children) {
+    if (next->has_children()) children->push_back(next);
+    return next->is_end;
   }
 
   // Copies, partially copies or skips the next value. `is_listed` is true if a path ends at the
@@ -337,6 +358,7 @@ class Pruner {
   const std::string_view text_;
   JsonScanner scanner_;
   const Keep keep_;
+  MemoryCharge memory_;  // For the trie.
   std::string out_;
 };
 

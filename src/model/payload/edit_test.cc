@@ -4,6 +4,10 @@
 #include <gtest/gtest.h>
 
 #include <ctime>
+#include <string>
+#include <vector>
+
+#include "base/budget.h"
 
 namespace vectron {
 namespace {
@@ -15,6 +19,20 @@ std::string Merge(std::string_view payload, std::string_view path,
   EXPECT_TRUE(merged.ok()) << merged.status();
   EXPECT_TRUE(ValidateJsonObject(merged.value_or(""), {}).ok()) << *merged;
   return merged.value_or("");
+}
+
+TEST(PayloadEditTest, PathsNeedMemoryOnlyAsFarAsThePayloadReaches) {
+  const auto remove = [](size_t path_count, size_t step_count) {
+    std::vector<PayloadPath> paths(path_count);
+    for (size_t i = 0; i < path_count; ++i) {
+      paths[i].steps.assign(step_count, {.key = fmt::format("k{}", i)});
+    }
+    Budget budget({.memory_bytes_max = 1 << 20});
+    return RunWithBudget(&budget, [&] { return RemoveFromPayload(R"({"k0":{"k0":1}})", paths); });
+  };
+  EXPECT_EQ(remove(100, 2).value(), R"({"k0":{}})");
+  EXPECT_EQ(remove(100, 500).value(), R"({"k0":{"k0":1}})");
+  EXPECT_EQ(ReasonOf(remove(20'000, 2).status()), Reason::kLimitExceeded);
 }
 
 TEST(PayloadEditTest, MergesIntoObjectAtPath) {
