@@ -143,9 +143,8 @@ size_t WriteOperation::BytesPerShard() const {
         size_t bytes = 0;
         if constexpr (requires { op.condition; }) bytes += op.condition.ByteSize();
         if constexpr (requires { op.keys; }) {
-          for (const std::string& key : op.keys) bytes += key.size();
-          for (const PayloadPath& path : op.paths)
-            bytes += path.steps.size() * sizeof(path.steps[0]);
+          for (const std::string& key : op.keys) bytes += kDeletedKeyBytes + key.size();
+          for (const PayloadPath& path : op.paths) bytes += path.steps.size() * kDeletedKeyBytes;
         }
         return bytes;
       },

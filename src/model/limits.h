@@ -9,8 +9,10 @@ namespace vectron {
 inline constexpr size_t kPayloadDepthMax = 256;
 
 // Estimates of the memory that a replica needs to apply a write, beyond the bytes of the log entry:
-// for each point that it names, and for each sparse index that no stored vector has yet.
+// for each point that it names, for each key or step of a path that it deletes, and for each sparse
+// index that no stored vector has yet.
 inline constexpr size_t kWritePointBytes = 512;
+inline constexpr size_t kDeletedKeyBytes = 512;
 inline constexpr size_t kSparseTermBytes = 192;
 
 // Per-request limits, checked by the gateway and again by the worker. An error identifies the

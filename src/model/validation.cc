@@ -260,7 +260,16 @@ Status Validate(const CollectionConfig&, const OverwritePayload& op, const Limit
 
 Status Validate(const CollectionConfig&, const DeletePayloadKeys& op, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateWrittenIds(op.ids, limits));
-  return RequireAny("payload keys", op.keys.size() + op.paths.size());
+  VECTRON_RETURN_IF_ERROR(RequireAny("payload keys", op.keys.size() + op.paths.size()));
+  // Apply has no memory budget, and deletions are accepted even when memory is nearly full.
+  size_t key_count = op.keys.size();
+  for (const PayloadPath& path : op.paths) key_count += path.steps.size();
+  const size_t key_count_max = limits.request_memory_bytes_max / kDeletedKeyBytes;
+  if (key_count <= key_count_max) return OkStatus();
+  return MakeError(Reason::kLimitExceeded,
+                   fmt::format("deleting {} keys and path steps exceeds the memory budget, which "
+                               "covers {}; delete fewer keys per request",
+                               key_count, key_count_max));
 }
 
 Status Validate(const CollectionConfig&, const ClearPayload& op, const Limits& limits) {

@@ -114,6 +114,17 @@ TEST(ValidationTest, ChecksVectorNames) {
             "point 0 (id 5): vector 'image' is given twice");
 }
 
+TEST(ValidationTest, DeletedKeysMustFitTheMemoryBudget) {
+  const Limits limits{.request_memory_bytes_max = 4 * kDeletedKeyBytes};
+  const CollectionConfig config = OneVector(Metric::kL2, 1);
+  DeletePayloadKeys op{{PointId(uint64_t{1})}, {"a"}, {*PayloadPath::Parse("b[].c")}};
+  EXPECT_TRUE(ValidateWrite(config, op, limits).ok());
+  op.keys.push_back("d");
+  const Status status = ValidateWrite(config, op, limits);
+  EXPECT_EQ(ReasonOf(status), Reason::kLimitExceeded);
+  EXPECT_THAT(MessageOf(status), HasSubstr("5 keys and path steps exceeds the memory budget"));
+}
+
 TEST(ValidationTest, ChecksBatchesAndIds) {
   Limits limits;
   limits.request_memory_bytes_max = 2 * kWritePointBytes;
