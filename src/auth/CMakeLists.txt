@@ -12,6 +12,8 @@ vectron_library(vectron_auth
 
 vectron_test(auth_test
   SOURCES
+    access_control_test.cc
+    audit_log_test.cc
     jwt_test.cc
     rate_limiter_test.cc
     tenant_scope_test.cc

@@ -45,7 +45,8 @@ bool IsDenial(const Status& status) {
 AccessControl::AccessControl(AccessControlOptions options)
     : options_(std::move(options)),
       api_key_hash_(HashIfSet(options_.api_key)),
-      read_only_hash_(HashIfSet(options_.read_only_api_key)) {
+      read_only_hash_(HashIfSet(options_.read_only_api_key)),
+      requires_credentials_(!api_key_hash_.empty() || !read_only_hash_.empty()) {
   if (options_.metrics == nullptr) return;
   denials_ = &prometheus::BuildCounter()
                   .Name("vectron_access_denials_total")
@@ -70,7 +71,12 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
     principal->rights.global = access;
     return OkStatus();
   };
-  if (!requires_credentials()) return grant("anonymous", Access::kManage);
+  // Ignoring a named key would show a tenant all points, if one node lacks its configuration.
+  const bool is_named_key = credential.starts_with(kApiKeySecretPrefix);
+  if (!requires_credentials() && !is_named_key) {
+    principal->is_anonymous = true;
+    return grant("anonymous", Access::kManage);
+  }
   if (credential.empty()) {
     return MakeError(Reason::kUnauthenticated,
                      "the request needs an API key in the api-key header, or an API key or JWT "
@@ -79,7 +85,7 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
   const std::string hash = HashApiKeySecret(credential);
   if (IsSameHash(hash, api_key_hash_)) return grant("api-key", Access::kManage);
   if (IsSameHash(hash, read_only_hash_)) return grant("read-only-api-key", Access::kRead);
-  if (credential.starts_with("vk_")) return IdentifyNamedKey(hash, principal);
+  if (is_named_key) return IdentifyNamedKey(hash, principal);
   const bool is_jwt = std::count(credential.begin(), credential.end(), '.') == 2;
   if (!is_jwt || options_.api_key.empty()) return UnknownKey();
   VECTRON_ASSIGN_OR_RETURN(*principal,

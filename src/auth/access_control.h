@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -22,7 +23,7 @@ struct AccessControlOptions {
   const Clock* clock = nullptr;
   MetricsRegistry* metrics = nullptr;  // May be null.
   AuditLog* audit = nullptr;           // May be null.
-  // If both are empty, every request has manage access and credentials are ignored.
+  // If both are empty, a request without a named key has manage access; see RequireCredentials.
   std::string api_key = {};
   std::string read_only_api_key = {};
 };
@@ -49,7 +50,9 @@ class AccessControl {
   // Errors: UNAUTHENTICATED, RATE_LIMITED, and for a named key those of Gateway::KeyMap.
   StatusOr<std::shared_ptr<Session>> Authenticate(const RequestHead& head);
 
-  bool requires_credentials() const { return !api_key_hash_.empty() || !read_only_hash_.empty(); }
+  bool requires_credentials() const { return requires_credentials_.load(); }
+  // Permanently ends anonymous access, also for sessions that exist already.
+  void RequireCredentials() { requires_credentials_ = true; }
 
  private:
   friend class Session;
@@ -63,6 +66,7 @@ class AccessControl {
   const AccessControlOptions options_;
   const std::string api_key_hash_;  // Empty if the key is not configured.
   const std::string read_only_hash_;
+  std::atomic<bool> requires_credentials_;
   prometheus::Family<prometheus::Counter>* denials_ = nullptr;
   RateLimiter key_limits_;
   RateLimiter collection_limits_;

@@ -12,18 +12,31 @@
 #include <utility>
 
 #include "base/logging.h"
+#include "model/api_key.h"
 #include "model/payload/json_writer.h"
 
 namespace vectron::auth {
 namespace {
 
-constexpr int kDenialsPerSecondMax = 100;
+constexpr int kDenialsPerSecondMax = 30;  // Per reason.
 constexpr size_t kAuditFieldBytesMax = 1'024;
+
+// A client may send a named key's secret where its name belongs, typically to revoke it.
+void MaskSecrets(std::string* text) {
+  constexpr size_t kSecretDigitsMin = 32;
+  constexpr std::string_view kPrefix = kApiKeySecretPrefix;
+  for (size_t at = text->find(kPrefix); at != std::string::npos; at = text->find(kPrefix, at)) {
+    at += kPrefix.size();
+    const size_t end = std::min(text->find_first_not_of("0123456789abcdef", at), text->size());
+    if (end - at >= kSecretDigitsMin) text->replace(at, end - at, "***");
+  }
+}
 
 // Clients choose some of the fields, which may therefore be long and contain any byte.
 void WriteAuditField(std::string_view name, std::string_view value, JsonWriter* json) {
   if (value.empty()) return;
   std::string text(value.substr(0, kAuditFieldBytesMax));
+  MaskSecrets(&text);
   if (!simdjson::validate_utf8(text.data(), text.size())) {
     std::replace_if(
         text.begin(), text.end(), [](char c) { return (c & 0x80) != 0; }, '?');
@@ -56,13 +69,14 @@ void AuditLog::RecordDenial(const Event& event, const Status& cause) {
   MutexLock lock(mutex_);
   if (now >= second_ends_) {
     second_ends_ = now + std::chrono::seconds(1);
-    denial_count_ = 0;
+    denial_counts_.clear();
   }
-  if (denial_count_ == kDenialsPerSecondMax) {
+  int& count = denial_counts_[ReasonOf(cause)];
+  if (count == kDenialsPerSecondMax) {
     ++dropped_count_;
     return;
   }
-  ++denial_count_;
+  ++count;
   Write("denial", event, cause);
 }
 

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <cstdio>
+#include <map>
 #include <memory>
 #include <string>
 #include <string_view>
@@ -13,7 +14,8 @@
 namespace vectron::auth {
 
 // Records denials and administrative changes, one JSON object per line. Anybody can cause a denial,
-// so their rate is bounded, and the next record counts those that were dropped. Thread-safe.
+// so their rate is bounded, and the next record counts those that were dropped. Each reason has its
+// own bound, so a flood without credentials cannot hide what a key attempts. Thread-safe.
 class AuditLog {
  public:
   struct Event {
@@ -42,7 +44,7 @@ class AuditLog {
 
   Mutex mutex_;
   TimePoint second_ends_ ABSL_GUARDED_BY(mutex_);
-  int denial_count_ ABSL_GUARDED_BY(mutex_) = 0;  // In the current second.
+  std::map<Reason, int> denial_counts_ ABSL_GUARDED_BY(mutex_);  // In the current second.
   uint64_t dropped_count_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 #include <jwt.h>
+#include <openssl/err.h>
 #include <simdjson.h>
 
 #include <cstdlib>
@@ -25,6 +26,8 @@ StatusOr<std::string> DecodeJwt(std::string_view token, std::string_view secret)
                                reinterpret_cast<const unsigned char*>(secret.data()),
                                static_cast<int>(secret.size()));
   const std::unique_ptr<jwt_t, decltype(&jwt_free)> jwt(decoded, &jwt_free);
+  // A token that claims RS256 leaves errors behind, and this thread also serves TLS connections.
+  ERR_clear_error();
   // The token names its own algorithm, so an attacker chooses it.
   if (error != 0 || jwt_get_alg(jwt.get()) != JWT_ALG_HS256) {
     return InvalidArgument("it is not signed with the API key and HS256");

@@ -86,15 +86,22 @@ void Session::Confirm(Deadline deadline, absl::AnyInvocable<void(Status)> done) 
 
 // Rules ---------------------------------------------------------------------
 
+Status Session::CheckIdentity() const {
+  if (principal_.is_anonymous && control_.requires_credentials()) {
+    return MakeError(Reason::kUnauthenticated, "the request needs an API key");
+  }
+  return is_confirmed() ? OkStatus() : Unconfirmed();
+}
+
 Status Session::CheckGlobal(Access access) const {
-  if (!is_confirmed()) return Unconfirmed();
+  VECTRON_RETURN_IF_ERROR(CheckIdentity());
   if (principal_.rights.global >= access && !tenant_.has_value()) return OkStatus();
   return MakeError(Reason::kPermissionDenied,
                    fmt::format("the operation needs global {} access", AccessName(access)));
 }
 
 Status Session::Check(Access access, const std::string& collection, const std::string& name) const {
-  if (!is_confirmed()) return Unconfirmed();
+  VECTRON_RETURN_IF_ERROR(CheckIdentity());
   if (principal_.AccessTo(collection) >= access) return OkStatus();
   return MakeError(
       Reason::kPermissionDenied,
@@ -126,7 +133,8 @@ Status Session::Guard::Admit(const std::string& name, const cluster::CollectionI
 Status Session::Throttle(Access access, const cluster::CollectionInfo& info) {
   if (info.attributes.strict_mode.empty()) return OkStatus();
   MutexLock lock(mutex_);
-  if (std::count(throttled_.begin(), throttled_.end(), info.id) > 0) return OkStatus();
+  const std::pair<CollectionId, Access> counted(info.id, access);
+  if (std::count(throttled_.begin(), throttled_.end(), counted) > 0) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const gateway::StrictMode mode,
                            gateway::ParseStrictMode(info.attributes.strict_mode));
   const std::optional<uint64_t>& limit =
@@ -137,7 +145,7 @@ Status Session::Throttle(Access access, const cluster::CollectionInfo& info) {
         fmt::format("the collection's {} rate limit", AccessName(access)),
         control_.options_.clock->Now()));
   }
-  throttled_.push_back(info.id);
+  throttled_.push_back(counted);
   return OkStatus();
 }
 
@@ -216,7 +224,7 @@ void Session::DropCollection(std::string name, Deadline deadline, Callback<bool>
 
 void Session::ListCollections(Deadline deadline,
                               Callback<std::vector<cluster::CollectionInfo>> done) {
-  if (!is_confirmed()) return done(Unconfirmed());
+  if (Status status = CheckIdentity(); !status.ok()) return done(status);
   gateway_.ListCollections(
       deadline, [self = shared_from_this(), done = std::move(done)](
                     StatusOr<std::vector<cluster::CollectionInfo>> infos) mutable {
@@ -231,6 +239,21 @@ void Session::ListCollections(Deadline deadline,
 
 void Session::GetCollection(std::string name, Deadline deadline,
                             Callback<gateway::CollectionReport> done) {
+  if (Check(Access::kRead, name, name).ok()) {
+    return Describe(std::move(name), deadline, std::move(done));
+  }
+  // The name may be an alias. Resolve it first, so that a stranger can neither make all shards work
+  // nor see their errors.
+  FindCollection(name, {.deadline = deadline},
+                 [self = shared_from_this(), name, deadline,
+                  done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
+                   if (!info.ok()) return done(info.status());
+                   self->Describe(std::move(name), deadline, std::move(done));
+                 });
+}
+
+void Session::Describe(std::string name, Deadline deadline,
+                       Callback<gateway::CollectionReport> done) {
   auto authorize = [self = shared_from_this(), name, deadline,
                     done = AuditingDenial(name, std::move(done))](
                        StatusOr<gateway::CollectionReport> report) mutable {
@@ -340,17 +363,38 @@ void Session::Search(std::string collection, std::vector<SearchQuery> queries, S
 void Session::Get(std::string collection, std::vector<PointId> ids, Select select,
                   RequestOptions options, Callback<gateway::RecordsReport> done) {
   Protect(Access::kRead, collection, &options, &done);
-  if (tenant_.has_value()) {
-    done = [self = shared_from_this(), select,
-            done = std::move(done)](StatusOr<gateway::RecordsReport> report) mutable {
-      const Status status =
-          report.ok() ? self->tenant_->DropForeign(select, &report->records) : report.status();
-      status.ok() ? done(std::move(report)) : done(status);
-    };
-    select = tenant_->Widen(std::move(select));
+  if (!tenant_.has_value()) {
+    return gateway_.Get(std::move(collection), std::move(ids), std::move(select),
+                        std::move(options), std::move(done));
   }
-  gateway_.Get(std::move(collection), std::move(ids), std::move(select), std::move(options),
-               std::move(done));
+  if (ids.size() < 2 || !select.anything() || options.origin != RequestOptions::Origin::kClient) {
+    return GetOwnPoints(std::move(collection), std::move(ids), std::move(select),
+                        std::move(options), std::move(done));
+  }
+  // Find the tenant's ids first. Otherwise, it could pad the response with its own points until the
+  // size limit reveals the length of any field of another tenant's point.
+  auto fetch = [self = shared_from_this(), collection, select = std::move(select), options,
+                done = std::move(done)](StatusOr<gateway::RecordsReport> own) mutable {
+    if (!own.ok() || own->records.empty()) return done(std::move(own));
+    std::vector<PointId> found;
+    for (const Record& record : own->records) found.push_back(record.id);
+    options.must_offload = true;
+    self->GetOwnPoints(std::move(collection), std::move(found), std::move(select),
+                       std::move(options), std::move(done));
+  };
+  GetOwnPoints(std::move(collection), std::move(ids), {}, std::move(options), std::move(fetch));
+}
+
+void Session::GetOwnPoints(std::string collection, std::vector<PointId> ids, Select select,
+                           RequestOptions options, Callback<gateway::RecordsReport> done) {
+  auto drop_foreign = [self = shared_from_this(), select,
+                       done = std::move(done)](StatusOr<gateway::RecordsReport> report) mutable {
+    const Status status =
+        report.ok() ? self->tenant_->DropForeign(select, &report->records) : report.status();
+    status.ok() ? done(std::move(report)) : done(status);
+  };
+  gateway_.Get(std::move(collection), std::move(ids), tenant_->Widen(std::move(select)),
+               std::move(options), std::move(drop_foreign));
 }
 
 void Session::Scroll(std::string collection, ScrollQuery query, Select select,

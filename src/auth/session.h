@@ -7,6 +7,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "auth/access_control.h"
@@ -89,6 +90,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
     const Access access_;
   };
 
+  Status CheckIdentity() const;
   Status CheckGlobal(Access access) const;
   // Checks access to `collection`. The error mentions only `name`, which is what the client sent.
   Status Check(Access access, const std::string& collection, const std::string& name) const;
@@ -112,6 +114,9 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
                      Callback<gateway::WriteReport> done);
   void WriteOwnPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
                       gateway::RequestOptions options, Callback<gateway::WriteReport> done);
+  void GetOwnPoints(std::string collection, std::vector<PointId> ids, Select select,
+                    gateway::RequestOptions options, Callback<gateway::RecordsReport> done);
+  void Describe(std::string name, Deadline deadline, Callback<gateway::CollectionReport> done);
   void CountOwnPoints(gateway::CollectionReport report, Deadline deadline,
                       Callback<gateway::CollectionReport> done);
   void SubmitChange(cluster::ClusterChange change, Deadline deadline, Callback<uint64_t> done);
@@ -129,7 +134,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   std::atomic<bool> is_confirmed_;
   std::atomic<bool> was_denied_{false};
   Mutex mutex_;
-  std::vector<CollectionId> throttled_ ABSL_GUARDED_BY(mutex_);  // Already counted.
+  // The rate limits that have already counted this request.
+  std::vector<std::pair<CollectionId, Access>> throttled_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::auth

@@ -16,8 +16,9 @@ class TenantScope {
  public:
   explicit TenantScope(TenantBinding tenant);
 
-  // Returns `filter` restricted to the tenant's points.
-  FilterRef Restrict(FilterRef filter) const { return AllOf(std::move(filter), filter_); }
+  // Returns `filter` restricted to the tenant's points. The tenant's condition comes first, so that
+  // `filter` never runs on other payloads: whether it exceeds the work budget would reveal them.
+  FilterRef Restrict(FilterRef filter) const { return AllOf(filter_, std::move(filter)); }
 
   // A read by id takes no filter. It selects Widen(select), which adds the tenant field, and then
   // calls DropForeign with the original `select`.

@@ -5,6 +5,9 @@
 #include <string>
 #include <utility>
 
+#include "base/budget.h"
+#include "model/payload/filter.h"
+
 namespace vectron::auth {
 namespace {
 
@@ -31,6 +34,22 @@ TEST(TenantScopeTest, RejectsEverySpellingOfAnotherTenant) {
   }
   EXPECT_EQ(StoredPayload({"t", 7}, R"({"t":"7"})"), "PERMISSION_DENIED");
   EXPECT_EQ(StoredPayload({"t", "a"}, R"({"t":)"), "INVALID_ARGUMENT");
+}
+
+TEST(TenantScopeTest, WorkOnAnotherTenantsPointDoesNotRevealItsPayload) {
+  const auto work_of_guess = [](const std::string& guess) {
+    const StatusOr<Filter> filter = CompileFilter(
+        TenantScope({"t", "a"})
+            .Restrict(AllOf(WithValueIn("secret", {FilterValue(guess)}), WithField("other"))));
+    Budget budget({.work_max = 1'000'000});
+    {
+      const BudgetScope scope(&budget);
+      EXPECT_FALSE(Matches(*filter, {.payload = R"({"t":"b","secret":"x"})"}).value_or(true));
+    }
+    return budget.work_used();
+  };
+  EXPECT_GT(work_of_guess("x"), 0u);
+  EXPECT_EQ(work_of_guess("x"), work_of_guess("y"));
 }
 
 TEST(TenantScopeTest, DropsForeignRecordsAndThePayloadThatWasNotSelected) {

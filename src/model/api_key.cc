@@ -82,7 +82,7 @@ std::string GenerateApiKeySecret() {
   const int result =
       RAND_bytes(reinterpret_cast<unsigned char*>(bytes.data()), static_cast<int>(bytes.size()));
   VECTRON_CHECK(result == 1);
-  return absl::StrCat("vk_", absl::BytesToHexString(bytes));
+  return absl::StrCat(kApiKeySecretPrefix, absl::BytesToHexString(bytes));
 }
 
 std::string HashApiKeySecret(std::string_view secret) {

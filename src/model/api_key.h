@@ -53,6 +53,7 @@ struct ApiKey {
   bool operator==(const ApiKey&) const = default;
 };
 
+inline constexpr char kApiKeySecretPrefix[] = "vk_";
 inline constexpr size_t kApiKeysMax = 4096;  // Per cluster.
 inline constexpr size_t kApiKeyNameBytesMax = 64;
 inline constexpr size_t kApiKeyCollectionsMax = 64;

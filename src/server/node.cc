@@ -362,7 +362,20 @@ Status Node::ObserveClusterVersion(const cluster::ClusterMapPtr& map) {
   return CheckSupports("this node", config_.versions(), map->cluster_version);
 }
 
+void Node::ObserveNamedKeys() {
+  if (access_->requires_credentials()) return;
+  if (IsLoopback(config_.http_listen.host) && IsLoopback(config_.grpc_listen.host)) return;
+  for (const auto& map : {network_->placement()->Map(), local_status_->Map(), cached_map_}) {
+    if (map == nullptr || map->api_keys.empty()) continue;
+    VECTRON_LOG_WARN(
+        "the cluster has named API keys, but this node has no --api-key: it now accepts only "
+        "requests with a named key");
+    return access_->RequireCredentials();
+  }
+}
+
 Status Node::RunMaintenance() {
+  ObserveNamedKeys();
   VECTRON_RETURN_IF_ERROR(ObserveClusterVersion(network_->placement()->Map()));
   if (is_stateless_) {
     local_status_->OnMap(network_->placement()->Map());  // kept current by the gateway's watch
@@ -433,6 +446,7 @@ void Node::Serve() {
       .cluster_id = identity_.cluster_id,
       .key_staleness_max = std::chrono::seconds(config_.key_staleness_seconds_max),
   });
+  ObserveNamedKeys();
   frontend_->Open(gateway_.get());
   backups_->Start({
       .clock = &SystemClock(),

@@ -136,6 +136,8 @@ class Node {
   cluster::NodeInfo Self() const;
   // Exports the cluster version of `map`, which may be null, and checks that this node supports it.
   Status ObserveClusterVersion(const cluster::ClusterMapPtr& map);
+  // Ends anonymous access from the network once the cluster has a named API key.
+  void ObserveNamedKeys();
   // Returns INVALID_ARGUMENT if `map`, which may be null, shows that this node was removed. Then it
   // also saves the map, so that the next start fails even if no other node is reachable.
   Status ObserveRemoval(const cluster::ClusterMapPtr& map);

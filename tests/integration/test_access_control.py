@@ -78,6 +78,27 @@ def test_revocation_ends_an_open_stream(secured_server, manager, grpc_api):
         messages.put(None)
 
 
+def test_revocation_reaches_a_stream_that_has_sent_nothing(secured_server, manager, grpc_api):
+    metadata = [("api-key", manager.create_key("sleeper", {"global": "write"}))]
+    messages = queue.Queue()
+    with grpc.insecure_channel(secured_server.grpc_address) as channel:
+        stub = grpc_api.stub(channel)
+        responses = stub.StoreVectors(iter(messages.get, None), metadata=metadata, timeout=60)
+        # The stream began on this connection earlier, so it is authenticated once this returns.
+        stub.ListCollections(grpc_api.messages.ListCollectionsRequest(), metadata=metadata)
+        manager.result("DELETE", "/cluster/keys/sleeper")
+        messages.put(grpc_api.messages.StoreVectorsRequest(collection="any"))
+        messages.put(None)
+        assert next(responses).error.reason == "UNAUTHENTICATED"
+
+
+def test_named_key_keeps_its_limits_on_a_node_without_a_static_key(server):
+    anyone = Caller(server, None)
+    path = create(anyone, "open")
+    reader = Caller(server, anyone.create_key("reader", {"global": "read"}))
+    assert [reader.status(method, path) for method in ("GET", "DELETE")] == [200, 403]
+
+
 def test_value_exists_revokes_a_token(secured_server, manager):
     users = create(manager, "users")
     witness = {"collection": "users", "matches": [{"key": "of", "value": "users"}]}
@@ -93,6 +114,9 @@ def test_rights_follow_the_collection_and_not_the_alias(secured_server, manager)
     caller = Caller(secured_server, scoped_jwt("rw", "mine", "current"))
     point_alias(manager, "current", "mine")
     assert caller.result("GET", "/collections/current/points/1")["payload"]["of"] == "mine"
+    assert (
+        Caller(secured_server, scoped_jwt("r", "mine")).status("GET", "/collections/current") == 200
+    )
     point_alias(manager, "current", "secret")
     for method, path, body in [
         ("GET", "", None),

@@ -4,7 +4,7 @@ import itertools
 import threading
 
 import pytest
-from access import Caller, scoped_jwt
+from access import API_KEY, Caller, scoped_jwt
 
 OWN = [1, 2, 3, 4]
 FOREIGN = [11, 12, 13, 14, 20]  # The last has no tenant.
@@ -108,6 +108,18 @@ def test_reads_do_not_depend_on_other_tenants(alone, shared, status, method, pat
     expected = without_versions(alone.send(method, path, body))
     assert expected[0] == status
     assert without_versions(shared.send(method, path, body)) == expected
+
+
+def test_size_limit_does_not_reveal_the_size_of_other_points(make_server):
+    server = make_server("--api-key", API_KEY, "--response-bytes-max", str(1 << 20)).start()
+    collection = Collection(Caller(server, API_KEY), OWN + FOREIGN)
+    for number in FOREIGN:
+        large = {"points": [number], "payload": {"text": "x" * 300_000}}
+        collection.manager.result("POST", f"{collection.path}/points/payload", large)
+    request = {"ids": OWN + FOREIGN, "with_payload": True}
+    assert collection.manager.status("POST", f"{collection.path}/points", request) == 400
+    status, points = collection.send("POST", "/points", request)
+    assert status == 200 and [found["id"] for found in points] == OWN
 
 
 def test_collection_info_counts_only_own_points(shared):

@@ -44,13 +44,13 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
   void OnBegin() override {
     deadline_ = DeadlineBy(*options_.clock);
-    first_session_ = options_.access->Authenticate(RequestHeadOf(head()));
-    if (!first_session_.ok()) {
+    const Status admitted = options_.access->Authenticate(RequestHeadOf(head())).status();
+    if (!admitted.ok()) {
       {
         MutexLock lock(mutex_);
         finished_ = true;
       }
-      return Finish(net::ToGrpcStatus(first_session_.status()));
+      return Finish(net::ToGrpcStatus(admitted));
     }
     MutexLock lock(mutex_);
     MaybeRead();
@@ -136,8 +136,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   // rate limits.
   void Authenticate(std::unique_ptr<Batch> batch) {
     const StatusOr<std::shared_ptr<auth::Session>> session =
-        batch->response.message_index() == 0 ? first_session_
-                                             : options_.access->Authenticate(RequestHeadOf(head()));
+        options_.access->Authenticate(RequestHeadOf(head()));
     if (!session.ok()) return OnStored(std::move(batch), session.status());
     (*session)->Confirm(deadline_, [self = shared_from_this(), session = *session,
                                     batch = std::move(batch)](const Status& status) mutable {
@@ -245,7 +244,6 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
   const GrpcServiceOptions options_;
   Deadline deadline_ = kNoDeadline;
-  StatusOr<std::shared_ptr<auth::Session>> first_session_;
   std::atomic<bool> cancelled_{false};
 
   Mutex mutex_;
