@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <memory>
+#include <span>
 #include <utility>
 #include <vector>
 
@@ -13,6 +14,9 @@
 
 namespace vectron::backup {
 namespace {
+
+// Each staging collection has a thread that renews its lease by changing the cluster map.
+constexpr size_t kStagedCollectionsMax = 32;
 
 // What one collection is restored as.
 struct RestorePlan {
@@ -76,8 +80,11 @@ Status ImportShard(const ShardBackup& source, const cluster::ShardInfo& shard,
   return source.CheckPointCount(point_count);
 }
 
-Status RestoreCollection(const RestorePlan& plan, bool replace, const ClusterAccess& cluster,
-                         Duration lease, Repository* repository, Job* job) {
+// Returns a staging collection that has all its data and replicas.
+StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& plan,
+                                                             const ClusterAccess& cluster,
+                                                             Duration lease, Repository* repository,
+                                                             Job* job) {
   const CollectionBackup& source = *plan.source;
   const std::string& name = plan.config.name;
   const bool keeps_shards = plan.config.shard_count == source.shards.size();
@@ -85,7 +92,7 @@ Status RestoreCollection(const RestorePlan& plan, bool replace, const ClusterAcc
   // The other replicas then get the files from the first one, as Raft snapshots.
   if (keeps_shards) initial.replication_factor = 1;
   job->SetPhase(fmt::format("creating the shards of '{}'", name));
-  VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<StagingCollection> staging,
+  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<StagingCollection> staging,
                            StagingCollection::Create(&cluster, job, std::move(initial), lease));
   const cluster::CollectionInfo& info = staging->info();
   if (keeps_shards) {
@@ -101,15 +108,19 @@ Status RestoreCollection(const RestorePlan& plan, bool replace, const ClusterAcc
   job->SetPhase(fmt::format("replicating '{}'", name));
   VECTRON_RETURN_IF_ERROR(staging->SetPayloadIndexes(source.payload_schema));
   VECTRON_RETURN_IF_ERROR(staging->Replicate(plan.config.replication_factor, plan.member_count));
-  job->SetPhase(fmt::format("publishing '{}'", name));
-  return staging->Publish({.name = name,
-                           .attributes = source.settings.attributes,
-                           .aliases = source.aliases,
-                           .replace = replace});
+  return staging;
 }
 
-void WarnOfDifferences(const RestorePlan& plan, const ClusterAccess& cluster, Job* job) {
+void WarnOfDifferences(const RestorePlan& plan, const RestoreOptions& options,
+                       const ClusterAccess& cluster, Job* job) {
   const std::string& name = plan.config.name;
+  const uint32_t original_factor = plan.source->settings.config.replication_factor;
+  if (options.replication_factor == 0 && plan.config.replication_factor < original_factor) {
+    job->Warn(
+        fmt::format("the replication factor of collection '{}' was lowered from {} to {}, the "
+                    "number of workers: raise it when more have joined",
+                    name, original_factor, plan.config.replication_factor));
+  }
   if (plan.member_count < plan.config.replication_factor) {
     job->Warn(fmt::format("collection '{}' has {} of {} replicas until more workers join", name,
                           plan.member_count, plan.config.replication_factor));
@@ -121,6 +132,35 @@ void WarnOfDifferences(const RestorePlan& plan, const ClusterAccess& cluster, Jo
     if (std::binary_search(aliases.begin(), aliases.end(), alias)) continue;
     job->Warn(fmt::format("alias '{}' is in use, so it does not refer to '{}'", alias, name));
   }
+}
+
+// Publishes none of the collections until all are complete, so that a corrupt file or a node
+// failure changes nothing and the same request can be repeated.
+Status RestoreTogether(std::span<const RestorePlan> plans, const RestoreOptions& options,
+                       const ClusterAccess& cluster, Duration lease, Repository* repository,
+                       Job* job) {
+  const auto in_collection = [](const Status& status, const RestorePlan& plan) {
+    return Annotate(status, fmt::format("collection '{}'", plan.config.name));
+  };
+  std::vector<std::unique_ptr<StagingCollection>> staged;
+  for (const RestorePlan& plan : plans) {
+    auto staging = StageCollection(plan, cluster, lease, repository, job);
+    if (!staging.ok()) return in_collection(staging.status(), plan);
+    staged.push_back(*std::move(staging));
+  }
+  for (size_t i = 0; i < plans.size(); ++i) {
+    const RestorePlan& plan = plans[i];
+    job->SetPhase(fmt::format("publishing '{}'", plan.config.name));
+    const Status published = staged[i]->Publish({.name = plan.config.name,
+                                                 .attributes = plan.source->settings.attributes,
+                                                 .aliases = plan.source->aliases,
+                                                 .replace = options.replace});
+    if (!published.ok()) return in_collection(published, plan);
+    staged[i].reset();
+    job->Update([&](JobInfo& info) { info.collections.push_back(plan.config.name); });
+    WarnOfDifferences(plan, options, cluster, job);
+  }
+  return OkStatus();
 }
 
 }  // namespace
@@ -148,12 +188,10 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
         Reason::kCollectionNotFound,
         fmt::format("backup '{}' has no collection '{}'", options.backup.name, options.collection));
   }
-  for (const RestorePlan& plan : plans) {
-    VECTRON_RETURN_IF_ERROR(
-        Annotate(RestoreCollection(plan, options.replace, cluster, lease, repository, job),
-                 fmt::format("collection '{}'", plan.config.name)));
-    job->Update([&](JobInfo& info) { info.collections.push_back(plan.config.name); });
-    WarnOfDifferences(plan, cluster, job);
+  for (std::span<const RestorePlan> rest = plans; !rest.empty();) {
+    const auto batch = rest.first(std::min(rest.size(), kStagedCollectionsMax));
+    VECTRON_RETURN_IF_ERROR(RestoreTogether(batch, options, cluster, lease, repository, job));
+    rest = rest.subspan(batch.size());
   }
   return OkStatus();
 }

@@ -7,9 +7,9 @@
 
 namespace vectron::backup {
 
-// Restores the selected collections, one at a time. Each is built as a StagingCollection with the
-// given lease, and is published once it has all its data and replicas. Blocks. After an error, the
-// collections that were already published remain.
+// Restores the selected collections in batches of 32. Each is built as a StagingCollection with the
+// given lease, and is published once its whole batch has all its data and replicas. Blocks. After
+// an error, the collections that were already published remain.
 Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster, Duration lease,
                      Repository* repository, Job* job);
 

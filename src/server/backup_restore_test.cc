@@ -196,7 +196,8 @@ class BackupRestoreTest : public ::testing::Test {
   }
 
   // Creates the collection "books" and backs it up as "first".
-  void FillAndBackUp(BackupCluster& cluster, uint32_t replication_factor) {
+  void FillAndBackUp(BackupCluster& cluster, uint32_t replication_factor,
+                     uint32_t total_shard_count = 2) {
     ASSERT_EQ(cluster.CreateUnchecked(Config("books", replication_factor)), OkStatus());
     for (uint64_t id = 0; id < 200; ++id) points_.push_back(MakePoint(id));
     points_[5].vectors.clear();
@@ -214,7 +215,7 @@ class BackupRestoreTest : public ::testing::Test {
     const backup::JobInfo job = cluster.Run(&Service::Create, {.backup = first_});
     ASSERT_EQ(job.error, OkStatus());
     EXPECT_EQ(job.done_bytes, job.total_bytes);
-    EXPECT_EQ(job.done_shard_count, 2u);
+    EXPECT_EQ(job.done_shard_count, total_shard_count);
     first_reused_bytes_ = job.reused_bytes;
   }
 
@@ -303,6 +304,25 @@ TEST_F(BackupRestoreTest, ACorruptBackupLeavesTheExistingCollectionUntouched) {
   EXPECT_TRUE(std::filesystem::is_empty(target_.Join("files")));
 }
 
+TEST_F(BackupRestoreTest, ACorruptCollectionKeepsTheOthersFromBeingPublished) {
+  BackupCluster cluster(1, target_.path());
+  ASSERT_EQ(cluster.CreateUnchecked(Config("zines", 1)), OkStatus());
+  ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 1, /*total_shard_count=*/4));
+  ASSERT_EQ(cluster.Write("books", DeletePoints{{PointId(1)}}), OkStatus());
+  const backup::Manifest manifest = cluster.engine->ReadManifest(first_).value();
+  ASSERT_EQ(manifest.collections.at(1).settings.config.name, "zines");
+  for (const backup::BackupFile& file : manifest.collections[1].shards[0].files) {
+    // Table files contain the id of their database, so no other shard shares them.
+    if (file.path.ends_with(".sst")) std::filesystem::remove(target_.Join("files/" + file.sha256));
+  }
+
+  const backup::JobInfo job = cluster.Run(&Service::Restore, {.backup = first_, .replace = true});
+  EXPECT_EQ(ReasonOf(job.error), Reason::kCorruption);
+  EXPECT_THAT(job.collections, IsEmpty());
+  EXPECT_THAT(cluster.Scroll("books"), SizeIs(points_.size() - 1));
+  EXPECT_TRUE(cluster.WaitUntil([&] { return cluster.Map()->collections.size() == 2; }));
+}
+
 TEST_F(BackupRestoreTest, BacksUpFromAnotherReplicaWhileOneIsDown) {
   BackupCluster cluster(3, target_.path());
   ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 3));
@@ -313,6 +333,12 @@ TEST_F(BackupRestoreTest, BacksUpFromAnotherReplicaWhileOneIsDown) {
   ASSERT_THAT(backups, SizeIs(1));
   EXPECT_EQ(backups[0].backup.name, job.backup.name);
   EXPECT_EQ(backups[0].collections.at(0).point_count, points_.size());
+
+  BackupCluster smaller(1, target_.path());
+  const backup::JobInfo restored = smaller.Run(&Service::Restore, {.backup = job.backup});
+  ASSERT_EQ(restored.error, OkStatus());
+  EXPECT_THAT(restored.warnings, ElementsAre(::testing::HasSubstr("lowered from 3 to 1")));
+  ExpectRestored(smaller, "books");
 }
 
 TEST_F(BackupRestoreTest, HidesAndDropsTheCollectionOfAnInterruptedRestore) {
