@@ -84,6 +84,9 @@ Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
 }
 
 Status Repository::Writer::Commit(const Manifest& manifest) {
+  // If the store's clock jumped or this machine was suspended, a garbage collection may have taken
+  // the lock for expired without this process noticing.
+  VECTRON_ASSIGN_OR_RETURN(sizes_, repository_.ListFolder(kFilesFolder));
   for (const BackupFile& file : DistinctFiles(manifest)) {
     if (Has(file)) continue;
     return Corruption(fmt::format("the backup lacks file {} ({})", file.sha256, file.path));

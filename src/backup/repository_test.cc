@@ -146,6 +146,16 @@ TEST_F(RepositoryTest, DoesNotCommitWithoutItsLeaseOrItsFiles) {
   EXPECT_THAT(BackupNames(), IsEmpty());
 }
 
+TEST_F(RepositoryTest, DoesNotCommitFilesThatWereCollectedAfterTheStoresClockJumped) {
+  const auto writer = repository_.BeginWrite("a", KeepGoing).value();
+  ASSERT_EQ(Add(writer.get(), "x"), OkStatus());
+  Expire("locks/" + Entries("locks").at(0).filename().string());
+  ASSERT_EQ(repository_.CollectGarbage(KeepGoing), OkStatus());
+  ASSERT_THAT(Entries("files"), IsEmpty());
+  EXPECT_EQ(ReasonOf(writer->Commit(ManifestOf({"x"}))), Reason::kCorruption);
+  EXPECT_THAT(BackupNames(), IsEmpty());
+}
+
 TEST_F(RepositoryTest, AFullTargetListsNothingAndARetryWorks) {
   const std::vector<std::string> contents = {"small", std::string(1 << 20, 'x')};
   {
