@@ -55,6 +55,7 @@ vectron_test(shard_test
     shard_replica_test.cc
     shard_sparse_test.cc
     shard_test.cc
+    snapshot_store_test.cc
     testing/shard_fixture.cc
     vectors_on_disk_test.cc
     write_budget_test.cc

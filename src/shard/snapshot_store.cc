@@ -2,10 +2,13 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
+#include <cmath>
 #include <limits>
 #include <utility>
 
 #include "base/json_object.h"
+#include "model/limits.h"
 #include "shard/record.h"
 #include "shard/sets/id_set_store.h"
 #include "shard/store.h"
@@ -16,7 +19,7 @@ namespace {
 // Leaves room for any number of later log entries.
 constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
 // The most that any configuration of a server accepts.
-constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), 1000};
+constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
 
 // Clears the settings that a collection may change after its shards were created.
 Description WithoutMutableSettings(Description description) {
@@ -25,6 +28,26 @@ Description WithoutMutableSettings(Description description) {
     vector.idf_weighting = false;
   }
   return description;
+}
+
+// Code that reads a shard relies on its vectors having been validated when they were written.
+Status CheckStoredVectors(const Store& store) {
+  storage::IterateOptions options;
+  options.read.fill_cache = false;
+  options.readahead_bytes = 1 << 20;
+  const auto it = store.database().NewIterator(Store::kVectors, std::move(options));
+  for (it->SeekToFirst(); it->Valid(); it->Next()) {
+    const size_t number =
+        it->key().empty() ? store.schema().size() : static_cast<unsigned char>(it->key().front());
+    if (number >= store.schema().size()) return Corruption("a vector is not in the shard's schema");
+    VECTRON_ASSIGN_OR_RETURN(const NamedVector vector,
+                             DecodeVector(store.schema().vector(number), it->value()));
+    if (!std::all_of(vector.values.begin(), vector.values.end(),
+                     [](float value) { return std::isfinite(value); })) {
+      return Corruption("a vector has a value that is not finite");
+    }
+  }
+  return it->status();
 }
 
 }  // namespace
@@ -62,6 +85,7 @@ Status SnapshotStore::PrepareForImport() {
         if (is_valid) return OkStatus();
         return Corruption(fmt::format("point {} has an invalid version or payload", id.ToString()));
       }));
+  VECTRON_RETURN_IF_ERROR(CheckStoredVectors(*store_));
   state.fence = {};
   storage::WriteBatch batch(store_->database());
   Store::PutState(state, &batch);

@@ -28,9 +28,9 @@ class SnapshotStore {
       std::shared_ptr<storage::SharedResources> resources);
   ~SnapshotStore();
 
-  // Checks the points' ids and payloads, and then durably removes the fence and the write sessions,
-  // which have no meaning in another shard. The log index stays, because point versions and id set
-  // generations refer to it.
+  // Checks the points' ids, payloads and vectors, and then durably removes the fence and the write
+  // sessions, which have no meaning in another shard. The log index stays, because point versions
+  // and id set generations refer to it.
   Status PrepareForImport();
 
   // These stop at the first error that `visit` returns.
