@@ -42,12 +42,13 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
   probe.allow_partial = true;
   probe.catalog = snapshot;
   probe.guard = nullptr;  // The probe returns no data.
-  RunOperation(
-      core,
-      StatsOperation(name, FilterRef(), std::move(probe),
-                     [snapshot, done = std::move(done)](const StatusOr<CollectionReport>&) mutable {
-                       done(!snapshot->FindUnconfirmed().has_value());
-                     }));
+  StatsOperation read(
+      name, FilterRef(), std::move(probe),
+      [snapshot, done = std::move(done)](const StatusOr<CollectionReport>&) mutable {
+        done(!snapshot->FindUnconfirmed().has_value());
+      });
+  read.is_probe = true;
+  RunOperation(core, std::move(read));
 }
 
 // Returns a map with the marked collection as it was just before its fence was raised. A shard that

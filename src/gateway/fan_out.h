@@ -56,6 +56,8 @@ struct Part {
 struct OperationBase {
   std::string collection;
   RequestOptions options;  // Always has a deadline.
+  // The read only confirms the metadata, so one shard that admits it suffices, as for a write.
+  bool is_probe = false;
 
   // The bytes needed to split the request, those that are copied for each shard, and those copied
   // additionally for each shard on another node. Operations for which these can be large define
@@ -417,7 +419,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       any_outdated |= part->outdated != Outdated::kNo;
     }
     const bool has_effects = Op::kIsWrite && (any_ok || any_in_doubt);
-    if (any_outdated && !has_effects) {
+    if (op_.is_probe && any_ok) {
+      catalog().Confirm(op_.collection);
+    } else if (any_outdated && !has_effects) {
       catalog().Invalidate();
       if (!catalog().is_pinned()) return Restart(leaves);
     } else if (any_ok) {
