@@ -21,9 +21,9 @@ void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
   constexpr size_t kInlineBytesMax = 64 << 10;
   // A projection that was expensive in the shard is expensive here, too.
   constexpr uint64_t kInlineWorkMax = 2'000'000;
-  const bool is_large_report =
-      report != nullptr &&
-      (report->bytes() > kInlineBytesMax || report->budget()->work_used() > kInlineWorkMax);
+  const Budget* budget = report == nullptr ? nullptr : report->budget();  // Null is unlimited.
+  const bool is_large_report = (report != nullptr && report->bytes() > kInlineBytesMax) ||
+                               (budget != nullptr && budget->work_used() > kInlineWorkMax);
   const bool is_large_request =
       request().body.size() > kInlineBytesMax || request().inflated_bytes_max > 0;
   if (!is_large_report && !is_large_request) return exchange_->Run(std::move(step));
