@@ -236,10 +236,26 @@ TEST_F(WriteStageTest, VectorUpdateKeepsOtherVectors) {
 
 TEST_F(WriteStageTest, VectorUpdateLimitsRewrittenPayloadBytes) {
   StoreLarge(80);
-  EXPECT_EQ(ReasonOf(Apply(UpdateVectors{Points(1, 80, "").points}, kNoBound)),
-            Reason::kLimitExceeded);
-  EXPECT_EQ(ReasonOf(Apply(DeleteVectors{Ids(80), {""}}, kNoBound)), Reason::kLimitExceeded);
-  EXPECT_TRUE(Apply(UpdateVectors{Points(1, 20, "").points}, kNoBound).ok());
+  const UpdateVectors update_few{Points(1, 20, "").points};
+  const UpdateVectors update_all{Points(1, 80, "").points};
+  const DeleteVectors delete_all{Ids(80), {""}};
+  EXPECT_EQ(ReasonOf(Apply(update_all, 64 << 20)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(Apply(delete_all, 64 << 20)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(Apply(update_few, 16 << 20)), Reason::kLimitExceeded);
+  EXPECT_EQ(Apply(update_few, 32 << 20), OkStatus());
+
+  // Entries before format 10 have a fixed limit of 64 MiB, whichever limit they store.
+  const auto apply_old = [&](const WriteOp& op, uint64_t change_bytes_max) -> Status {
+    internal::ShardCommand old;
+    EXPECT_TRUE(old.ParseFromString(EncodeCommand(op, {1 << 20, change_bytes_max})));
+    old.set_format(9);
+    log_.push_back({{}, old.SerializeAsString()});
+    const auto applied = ApplyLog(last().value(), last().value());
+    return applied.ok() ? applied->front().status() : applied.status();
+  };
+  EXPECT_EQ(ReasonOf(apply_old(update_all, kNoBound)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(apply_old(delete_all, kNoBound)), Reason::kLimitExceeded);
+  EXPECT_EQ(apply_old(update_few, 16 << 20), OkStatus());
 }
 
 TEST_F(WriteStageTest, DeletesNestedPayloadKeys) {
