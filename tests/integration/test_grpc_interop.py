@@ -161,9 +161,8 @@ def test_unimplemented_method_and_service(channel, path):
 
 @pytest.mark.parametrize("compression", [grpc.Compression.Gzip, grpc.Compression.Deflate])
 def test_client_compressed_unary(channel, compression):
-    """The specification requires UNIMPLEMENTED from a server without that compression."""
-    code, message = error_of(unary, channel, "Echo", bytes(271828), compression=compression)
-    assert code == grpc.StatusCode.UNIMPLEMENTED and "compressed" in message
+    request = bytes(271828)
+    assert unary(channel, "Echo", request, compression=compression) == request
 
 
 def test_custom_metadata_is_ignored(channel):

@@ -74,7 +74,7 @@ void CallDispatcher::Serve(ServerCall* call) {
 void CallDispatcher::DeliverMessages() {
   for (size_t i = 0; i < messages_.size(); ++i) {
     const Message message = messages_[i];
-    if (message.ok && message.call->ReadBytes() > kLargeBytes &&
+    if (message.ok && (message.call->ReadBytes() > kLargeBytes || message.call->ReadCompressed()) &&
         decode_pool_.TrySubmit(
             [call = message.call] { call->DeliverRead(true, /*may_run_inline=*/false); })) {
       continue;

@@ -162,17 +162,19 @@ TEST_F(ServedCallsTest, RejectsUnknownMethodsAndInvalidMessages) {
   EXPECT_TRUE(Echo("still serving", &text).ok());
 }
 
-// A compressed message could expand by a factor of thousands, so it is never decompressed.
-TEST_F(ServedCallsTest, RejectsCompressedMessages) {
-  HealthCheckRequest request;
-  request.set_service(std::string(100'000, 'x'));
-  HealthCheckRequest response;
+TEST_F(ServedCallsTest, DecompressesMessagesUpToTheLimit) {
   for (const auto algorithm : {GRPC_COMPRESS_GZIP, GRPC_COMPRESS_DEFLATE}) {
-    grpc::ClientContext context;
-    context.set_compression_algorithm(algorithm);
-    const grpc::Status status = Call("/test.Echo/Echo", request, &response, &context);
-    EXPECT_EQ(status.error_code(), grpc::StatusCode::UNIMPLEMENTED);
-    EXPECT_THAT(status.error_message(), HasSubstr("compressed"));
+    HealthCheckRequest request;
+    HealthCheckRequest response;
+    const auto echo = [&](size_t bytes) {
+      request.set_service(std::string(bytes, 'x'));
+      grpc::ClientContext context;
+      context.set_compression_algorithm(algorithm);
+      return Call("/test.Echo/Echo", request, &response, &context);
+    };
+    EXPECT_EQ(ReasonOf(FromGrpcStatus(echo(2'000'000))), Reason::kRequestTooLarge);
+    EXPECT_TRUE(echo(100'000).ok());
+    EXPECT_EQ(response.service(), request.service());
   }
 }
 

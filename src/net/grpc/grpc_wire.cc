@@ -158,7 +158,7 @@ void MessageAssembler::OnPrefix() {
   message_bytes_ = 0;
   for (size_t i = 1; i < kMessagePrefixBytes; ++i)
     message_bytes_ = message_bytes_ << 8 | prefix_[i];
-  if (prefix_[0] != 0) {
+  if (prefix_[0] > (allows_compression_ ? 1 : 0)) {
     state_ = State::kCompressed;
   } else if (message_bytes_ > bytes_max_) {
     state_ = State::kTooLarge;

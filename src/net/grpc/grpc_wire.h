@@ -58,11 +58,14 @@ class MessageAssembler {
     kComplete,
     // Terminal errors. The rest of the stream cannot be parsed.
     kTooLarge,
-    kCompressed,
+    kCompressed,  // Unless AllowCompression was called.
   };
 
   // `bytes_max` is the maximum message size.
   explicit MessageAssembler(size_t bytes_max) : bytes_max_(bytes_max) {}
+
+  // Accepts compressed messages from now on. They are returned as they are.
+  void AllowCompression() { allows_compression_ = true; }
 
   // Consumes bytes up to the end of the current message and returns the number consumed. Consumes
   // nothing unless the state is kIncomplete.
@@ -75,6 +78,8 @@ class MessageAssembler {
   size_t bytes() const { return message_.size(); }
   // The message size declared in the prefix.
   size_t message_bytes() const { return message_bytes_; }
+  // Whether the prefix marks the message as compressed. Requires state kComplete.
+  bool is_compressed() const { return prefix_[0] != 0; }
   // Returns the message and starts the next one. Requires state kComplete.
   std::string Take();
   // Frees the buffered part of a message that is no longer needed.
@@ -84,6 +89,7 @@ class MessageAssembler {
   void OnPrefix();
 
   const size_t bytes_max_;
+  bool allows_compression_ = false;
   State state_ = State::kIncomplete;
   uint8_t prefix_[kMessagePrefixBytes] = {};
   size_t prefix_bytes_ = 0;  // Prefix bytes received so far.

@@ -192,6 +192,8 @@ void Http2Session::OnHeader(std::string_view name, std::string_view value) {
     head_.content_type = value;
   } else if (name == "grpc-timeout") {
     head_.timeout = value;
+  } else if (name == "grpc-encoding") {
+    head_.has_known_encoding = value == "gzip" || value == "deflate";
   }
 }
 
@@ -227,6 +229,7 @@ void Http2Session::OnRequestHeaders(int32_t id) {
                    std::move(head_.api_key), std::move(head_.authorization)});
   if (stream == nullptr) return RefuseStream(id);
   if (timeout.has_value()) stream->deadline_ = stream->opened_at_ + *timeout;
+  if (head_.has_known_encoding) stream->assembler_.AllowCompression();
   streams_.insert(stream);
   VECTRON_CHECK(nghttp2_session_set_stream_user_data(http_.get(), id, stream) == 0);
   Emit(CallEvent::Kind::kAccepted, stream);
@@ -305,14 +308,13 @@ void Http2Session::Advance(Http2Stream* stream) {
                             fmt::format("the message has {} bytes, the limit is {}",
                                         assembler.message_bytes(), options_.message_bytes_max)));
     case State::kCompressed:
-      return Fail(
-          stream,
-          MakeError(Reason::kUnsupported,
-                    "compressed messages are not supported; disable compression in the client"));
+      return Fail(stream, MakeError(Reason::kUnsupported,
+                                    "compressed messages need the grpc-encoding gzip or deflate"));
     case State::kComplete:
       stream->had_message_ = true;
       stream->partial_since_ = Http2Stream::kNever;
       if (stream->read_target_ != nullptr) {
+        stream->read_compressed_ = assembler.is_compressed();
         *std::exchange(stream->read_target_, nullptr) = assembler.Take();
         Emit(CallEvent::Kind::kRead, stream);
       }
@@ -334,7 +336,6 @@ bool Http2Session::WantsInput(const Http2Stream& stream) {
   return stream.read_target_ != nullptr || !stream.had_message_;
 }
 
-// The handler sees the end of the input, and `input_error` overrides the status that it returns.
 void Http2Session::Fail(Http2Stream* stream, const Status& input_error) {
   if (!stream->input_error_.has_value()) stream->input_error_ = ToGrpcStatus(input_error);
   StopInput(stream);
@@ -421,7 +422,7 @@ void Http2Session::SubmitStatus(int32_t id, const grpc::Status& status, bool is_
   }
   // The error may be an unsupported compression, so list the accepted encodings.
   if (status.error_code() == grpc::StatusCode::UNIMPLEMENTED) {
-    headers.push_back(Header("grpc-accept-encoding", "identity"));
+    headers.push_back(Header("grpc-accept-encoding", "identity,deflate,gzip"));
   }
   headers.push_back(Header("grpc-status", code));
   if (!message.empty()) headers.push_back(Header("grpc-message", message));

@@ -42,6 +42,9 @@ class Http2Stream {
   Http2Stream(ServerCall* call, int32_t id, size_t message_bytes_max)
       : call_(call), id_(id), assembler_(message_bytes_max), opened_at_(SystemClock().Now()) {}
 
+  // Whether the message that the last Read delivered is compressed. Stable until the next Read.
+  bool read_compressed() const { return read_compressed_; }
+
  private:
   friend class Http2Session;
 
@@ -60,6 +63,7 @@ class Http2Stream {
   // Bytes in assembler_ and pending_ that are charged to the server-wide total.
   size_t counted_bytes_ = 0;
   std::string* read_target_ = nullptr;  // Destination of the pending Read.
+  bool read_compressed_ = false;
   bool input_ended_ = false;
   bool discards_input_ = false;
   bool had_message_ = false;
@@ -147,6 +151,8 @@ class Http2Session {
   void Write(Http2Stream* stream, std::string message);
   void Finish(Http2Stream* stream, grpc::Status status);
   void WriteAndFinish(Http2Stream* stream, std::string message);
+  // Ends the input. `input_error` overrides the status that the handler returns.
+  void Fail(Http2Stream* stream, const Status& input_error);
 
   // Aborts calls that are past their deadline, and calls whose first message, or a partially
   // received later message, is still incomplete after the given timeout.
@@ -178,6 +184,7 @@ class Http2Session {
     std::string api_key;
     std::string authorization;
     std::optional<std::string> timeout;
+    bool has_known_encoding = false;  // Messages may be compressed in a supported format.
     size_t bytes = 0;
   };
 
@@ -202,7 +209,6 @@ class Http2Session {
   void FeedPending(Http2Stream* stream);
   // Passes bytes to the assembler and reopens the flow-control window by the amount consumed.
   size_t Feed(Http2Stream* stream, std::string_view bytes);
-  void Fail(Http2Stream* stream, const Status& input_error);
   void Count(Http2Stream* stream);
   void StopInput(Http2Stream* stream);
   void SubmitResponse(Http2Stream* stream, std::string message);

@@ -8,6 +8,7 @@
 #include "base/error.h"
 #include "net/grpc/http2_connection.h"
 #include "net/grpc/status.h"
+#include "net/inflate.h"
 
 namespace vectron::net {
 
@@ -23,6 +24,7 @@ ServerCall::ServerCall(std::shared_ptr<Http2Connection> connection, int32_t id, 
                        size_t message_bytes_max, Shared* shared)
     : shared_(*shared),
       head_(std::move(head)),
+      message_bytes_max_(message_bytes_max),
       connection_(std::move(connection)),
       stream_(this, id, message_bytes_max) {}
 
@@ -77,7 +79,20 @@ void ServerCall::WriteAndFinish(std::string message) {
   });
 }
 
+void ServerCall::FailRead(Status error) {
+  // The stream must have the error before the handler can finish the call.
+  connection_->loop().Dispatch([this, error = std::move(error)] {
+    connection_->WithSession([&](Http2Session& session) { session.Fail(&stream_, error); });
+    DeliverRead(/*ok=*/false, /*may_run_inline=*/false);
+  });
+}
+
 void ServerCall::DeliverRead(bool ok, bool may_run_inline) {
+  if (ok && ReadCompressed()) {
+    StatusOr<std::string> message = Inflate(*message_, message_bytes_max_);
+    if (!message.ok()) return FailRead(message.status());
+    *message_ = *std::move(message);
+  }
   handler_->OnRead(ok, may_run_inline);
   Unref();
 }

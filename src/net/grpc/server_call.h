@@ -147,7 +147,10 @@ class ServerCall {
   void Serve(std::shared_ptr<CallHandler> handler);
   // Size of the message that was read.
   size_t ReadBytes() const { return message_->size(); }
-  // Delivers kRead or kReadFailed. The loop may defer these events.
+  // Whether that message is compressed, in which case its size says little about its cost.
+  bool ReadCompressed() const { return stream_.read_compressed(); }
+  // Delivers kRead, after decompressing the message, or kReadFailed. The loop may defer these
+  // events.
   void DeliverRead(bool ok, bool may_run_inline);
   void OnWritten(bool ok);
   // Deliver kClosed and kAborted. As with the methods above, the call may be deleted on return.
@@ -161,9 +164,12 @@ class ServerCall {
 
   void Ref() { ref_count_.fetch_add(1, std::memory_order_relaxed); }
   void Unref();
+  // Completes the pending Read as failed. `error` becomes the status of the call.
+  void FailRead(Status error);
 
   Shared& shared_;
   const CallHead head_;
+  const size_t message_bytes_max_;
   const std::shared_ptr<Http2Connection> connection_;
   Http2Stream stream_;  // Accessed only by the connection's loop thread.
   std::shared_ptr<CallHandler> handler_;
