@@ -15,6 +15,7 @@ vectron_library(vectron_backup
     reshard.cc
     restore_backup.cc
     s3_store.cc
+    snapshots.cc
     staging_collection.cc
     streams.cc
     target_lock.cc

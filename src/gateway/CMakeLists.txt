@@ -5,6 +5,7 @@ vectron_library(vectron_gateway
     catalog_check.cc
     catalog_snapshot.cc
     cluster_change.cc
+    collection_requests.cc
     core.cc
     decode_budget.cc
     filtered_write.cc
@@ -17,6 +18,7 @@ vectron_library(vectron_gateway
     query/formula.cc
     query/fusion.cc
     query/group_executor.cc
+    query/group_lookup.cc
     query/groups.cc
     query/mmr.cc
     query/query_dispatch.cc

@@ -4,6 +4,8 @@
 #include <memory>
 #include <utility>
 
+#include "model/payload/filter.h"
+
 namespace vectron::gateway {
 namespace {
 
@@ -47,6 +49,13 @@ StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax)
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ParseFilterJson(json, syntax));
   VECTRON_RETURN_IF_ERROR(
       ChargeDecoded(std::max(filter.shape().memory_bytes, estimate) - estimate));
+  return filter;
+}
+
+StatusOr<FilterRef> DecodeFilter(FilterRef filter) {
+  VECTRON_RETURN_IF_ERROR(CheckFilterShape(filter.shape()));
+  VECTRON_RETURN_IF_ERROR(ChargeDecoded(filter.shape().memory_bytes));
+  VECTRON_RETURN_IF_ERROR(RunDecoder([&] { return CompileFilter(filter).status(); }));
   return filter;
 }
 

@@ -54,6 +54,9 @@ auto RunDecoder(Body&& body) -> decltype(body()) {
 // ParseFilterJson, with an estimate of what it allocates charged.
 StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax);
 
+// Validates and charges a filter that a front end has converted from its own messages.
+StatusOr<FilterRef> DecodeFilter(FilterRef filter);
+
 // Charges the amount by which a sparse vector of `term_count` terms is larger than its text.
 Status ChargeDecodedEmbedding(std::string_view text, size_t term_count);
 

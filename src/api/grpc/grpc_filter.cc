@@ -7,7 +7,6 @@
 
 #include "api/grpc/grpc_convert.h"
 #include "gateway/decode_budget.h"
-#include "model/payload/filter.h"
 #include "vectron/model/filter.pb.h"
 
 namespace vectron::api {
@@ -170,26 +169,18 @@ Status CopyFilter(const v1::Filter& in, model::Filter* out) {
   return OkStatus();
 }
 
-StatusOr<FilterRef> ToValidFilter(model::Filter message) {
-  FilterRef filter = FilterRef::Of(std::move(message));
-  VECTRON_RETURN_IF_ERROR(CheckFilterShape(filter.shape()));
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(filter.shape().memory_bytes));
-  VECTRON_RETURN_IF_ERROR(gateway::RunDecoder([&] { return CompileFilter(filter).status(); }));
-  return filter;
-}
-
 }  // namespace
 
 StatusOr<FilterRef> ToFilter(const v1::Filter& filter) {
   model::Filter message;
   VECTRON_RETURN_IF_ERROR(CopyFilter(filter, &message));
-  return ToValidFilter(std::move(message));
+  return gateway::DecodeFilter(FilterRef::Of(std::move(message)));
 }
 
 StatusOr<FilterRef> ToCondition(const v1::Condition& condition) {
   model::Filter message;
   VECTRON_RETURN_IF_ERROR(CopyCondition(condition, message.add_must()));
-  return ToValidFilter(std::move(message));
+  return gateway::DecodeFilter(FilterRef::Of(std::move(message)));
 }
 
 }  // namespace vectron::api

@@ -4,6 +4,7 @@
 #include <optional>
 #include <utility>
 
+#include "api/grpc/client_service.h"
 #include "api/grpc/grpc_cluster.h"
 #include "api/grpc/grpc_convert.h"
 #include "api/grpc/grpc_filter.h"
@@ -11,14 +12,10 @@
 #include "api/grpc/grpc_store_stream.h"
 #include "api/grpc/grpc_write.h"
 #include "api/grpc/payload_projection.h"
-#include "api/grpc/request_head.h"
-#include "api/grpc/request_parser.h"
 #include "auth/session.h"
-#include "gateway/catalog_snapshot.h"
 #include "gateway/cluster_change.h"
-#include "gateway/decode_budget.h"
 #include "gateway/partial_write.h"
-#include "gateway/query/groups.h"
+#include "gateway/query/group_lookup.h"
 #include "gateway/settings_change.h"
 #include "model/payload/index_message.h"
 #include "model/validation.h"
@@ -59,10 +56,10 @@ using RevokeApiKeyCall = Call<v1::RevokeApiKeyRequest, v1::RevokeApiKeyResponse>
 
 // Each unary method converts the request, calls the gateway and converts the result. The gateway
 // may run the callback synchronously, before the method returns. A call stays valid until Finish.
-class GrpcService final : public net::Service {
+class GrpcService final : public ClientService {
  public:
   explicit GrpcService(const GrpcServiceOptions& options)
-      : net::Service("vectron.v1.Vectron"), options_(options) {
+      : ClientService("vectron.v1.Vectron", options) {
     Add("StoreVector", &GrpcService::Write<v1::StoreVectorRequest>);
     AddMethod("StoreVectors", [this] { return MakeStoreStream(options_); });
     Add("DeleteVectors", &GrpcService::Write<v1::DeleteVectorsRequest>);
@@ -103,37 +100,8 @@ class GrpcService final : public net::Service {
  private:
   template <typename Request, typename Response>
   void Add(std::string_view name, void (GrpcService::*method)(Call<Request, Response>*)) {
-    const auto parse = [this](Call<Request, Response>* call, std::string_view bytes,
-                              Request* request) {
-      call->request_memory() = gateway::MakeDecodeCharge(
-          options_.decode_budget, call->DeadlineBy(*options_.clock), &call->cancelled());
-      const gateway::DecodeScope scope(call->request_memory().get());
-      return ParseRequest(bytes, request);
-    };
-    const auto run = [this, method](Call<Request, Response>* call) {
-      const std::shared_ptr<MemoryCharge> memory = call->request_memory();
-      const gateway::DecodeScope scope(memory.get());
-      (this->*method)(call);
-    };
-    const auto serve = [this, run](Call<Request, Response>* call) {
-      if (SessionOf(call)->is_confirmed()) return run(call);
-      call->ForbidRunningInline();
-      SessionOf(call)->Confirm(call->DeadlineBy(*options_.clock),
-                               [call, run](const Status& status) {
-                                 status.ok() ? run(call) : FinishWithError(call, status);
-                               });
-    };
-    const auto admit = [this](Call<Request, Response>* call, const net::CallHead& head) -> Status {
-      VECTRON_ASSIGN_OR_RETURN(call->context(), options_.access->Authenticate(RequestHeadOf(head)));
-      return OkStatus();
-    };
-    AddUnary<Request, Response>(name, serve, parse, admit);
-  }
-
-  // The gateway, with the rights of the call's sender.
-  template <typename CallType>
-  static auth::Session* SessionOf(CallType* call) {
-    return static_cast<auth::Session*>(call->context().get());
+    AddClientMethod<Request, Response>(
+        name, [this, method](Call<Request, Response>* call) { (this->*method)(call); });
   }
 
   template <typename Request>
@@ -254,33 +222,24 @@ class GrpcService final : public net::Service {
     StatusOr<gateway::GroupQuery> query = ToGroupQuery(call->request());
     if (!query.ok()) return FinishWithError(call, query.status());
     query->lookup_collection = call->request().lookup().collection();
-    gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAlways, &options.catalog);
     const StatusOr<PayloadProjection> projection = PayloadProjection::Of(call->request().select());
     if (!projection.ok()) return FinishWithError(call, projection.status());
     const StatusOr<PayloadProjection> lookup =
         PayloadProjection::Of(call->request().lookup().select());
     if (!lookup.ok()) return FinishWithError(call, Annotate(lookup.status(), "lookup"));
-    SessionOf(call)->QueryGroups(
-        call->request().collection(), *std::move(query), projection->select(), options,
-        WithProjection<gateway::GroupsReport>(
-            call, *projection, [this, call, options, lookup](gateway::GroupsReport report) {
-              LookUpGroups(call, options, *lookup, std::move(report));
-            }));
-  }
-
-  void LookUpGroups(GroupsCall* call, const gateway::RequestOptions& options,
-                    const PayloadProjection& projection, gateway::GroupsReport report) {
-    std::vector<PointId> ids;
-    if (call->request().has_lookup()) ids = gateway::PointIdsOf(report);
-    auto respond = [call,
-                    report = std::move(report)](const gateway::RecordsReport& looked_up) mutable {
-      FillGroups(std::move(report), looked_up, call->response());
-      call->Finish(grpc::Status::OK);
-    };
-    if (ids.empty()) return respond({});
-    SessionOf(call)->Get(
-        call->request().lookup().collection(), std::move(ids), projection.select(), options,
-        WithProjection<gateway::RecordsReport>(call, projection, std::move(respond)));
+    std::optional<Select> lookup_select;
+    if (call->request().has_lookup()) lookup_select = lookup->select();
+    gateway::QueryGroupsWithLookup(
+        SessionOf(call), call->request().collection(), *std::move(query), projection->select(),
+        std::move(lookup_select), std::move(options),
+        [call, projection, lookup](StatusOr<gateway::GroupsWithLookup> result) {
+          Status projected = result.status();
+          if (projected.ok()) projected = Project(*projection, &result->report);
+          if (projected.ok()) projected = Project(*lookup, &result->looked_up);
+          if (!projected.ok()) return FinishWithError(call, projected);
+          FillGroups(std::move(result->report), result->looked_up, call->response());
+          call->Finish(grpc::Status::OK);
+        });
   }
 
   void DistanceMatrix(MatrixCall* call) {
@@ -548,6 +507,12 @@ class GrpcService final : public net::Service {
     };
   }
 
+  template <typename Report>
+  static Status Project(const PayloadProjection& projection, Report* report) {
+    return RunWithBudget(report->memory == nullptr ? nullptr : report->memory->budget(),
+                         [&] { return projection.Apply(report); });
+  }
+
   // Returns a callback that applies `projection` and passes the report to `on_success`, or finishes
   // the call with the error.
   template <typename Report, typename CallType, typename Then>
@@ -555,9 +520,7 @@ class GrpcService final : public net::Service {
                                          Then on_success) {
     return [call, projection, on_success = std::move(on_success)](StatusOr<Report> report) mutable {
       if (!report.ok()) return FinishWithError(call, report.status());
-      const Status status =
-          RunWithBudget(report->memory == nullptr ? nullptr : report->memory->budget(),
-                        [&] { return projection.Apply(&*report); });
+      const Status status = Project(projection, &*report);
       if (!status.ok()) return FinishWithError(call, status);
       on_success(*std::move(report));
     };
@@ -596,8 +559,6 @@ class GrpcService final : public net::Service {
       call->Finish(net::ToGrpcStatus(report->status, &outcome));
     };
   }
-
-  const GrpcServiceOptions options_;
 };
 
 }  // namespace

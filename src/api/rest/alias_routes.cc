@@ -1,6 +1,5 @@
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <initializer_list>
 #include <string>
 #include <utility>
@@ -10,6 +9,7 @@
 #include "api/rest/dialect/fields.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
+#include "gateway/collection_requests.h"
 #include "model/payload/json_writer.h"
 
 // Routes for collection aliases.
@@ -78,26 +78,19 @@ void ChangeAliases(const RestContext& context, const CallPtr& call) {
 void List(const RestContext& context, const CallPtr& call, const std::string& collection) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  const auto respond = [call, collection](const std::vector<cluster::CollectionInfo>& infos) {
+  using Entries = std::vector<gateway::AliasEntry>;
+  const auto respond = [call](const Entries& entries) {
     std::string out;
     JsonWriter json(&out);
-    bool is_known = collection.empty();
     json.Begin('{').Key("aliases").Begin('[');
-    for (const cluster::CollectionInfo& info : infos) {
-      // Like Qdrant, do not resolve an alias here: no alias points to it.
-      is_known |= std::count(info.aliases.begin(), info.aliases.end(), collection) > 0;
-      if (!collection.empty() && info.config.name != collection) continue;
-      is_known = true;
-      for (const std::string& alias : info.aliases) {
-        json.Begin('{').Key("alias_name").Value(alias);
-        json.Key("collection_name").Value(info.config.name).End('}');
-      }
+    for (const gateway::AliasEntry& entry : entries) {
+      json.Begin('{').Key("alias_name").Value(entry.alias);
+      json.Key("collection_name").Value(entry.collection).End('}');
     }
     json.End(']').End('}');
-    is_known ? call->SendOk(std::move(out)) : call->SendError(CollectionNotFound(collection));
+    call->SendOk(std::move(out));
   };
-  call->session()->ListCollections(options.deadline,
-                                   Then<std::vector<cluster::CollectionInfo>>(call, respond));
+  gateway::ListAliases(call->session(), collection, options.deadline, Then<Entries>(call, respond));
 }
 
 }  // namespace

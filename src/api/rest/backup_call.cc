@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "api/rest/dialect/backup_json.h"
+#include "backup/snapshots.h"
 
 namespace vectron::api::rest {
 namespace {
@@ -67,11 +68,7 @@ void RunBackupJob(const CallPtr& call, bool wait, const JobStarter& start,
     });
   }
   const StatusOr<backup::JobInfo> job = start(std::move(done));
-  call->session()->RecordChange(job.ok()
-                                    ? fmt::format("queue job {} for backup {} in target {}",
-                                                  job->id, job->backup.name, job->backup.target)
-                                    : "queue a backup job",
-                                job.status());
+  call->session()->RecordChange(backup::DescribeQueuedJob(job), job.status());
   if (!job.ok()) return call->SendError(job.status());
   if (!wait) respond(*job);
 }

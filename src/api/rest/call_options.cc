@@ -71,9 +71,7 @@ Status Apply(QueryParam param, const std::string& name, const std::string& value
       if (!seconds.has_value()) {
         return WrongValue(name, value, "a number of seconds, at least 1");
       }
-      options->timeout_s = seconds;
-      options->deadline =
-          received_at + std::chrono::seconds(std::min(*seconds, kTimeoutSecondsMax));
+      SetTimeout(*seconds, received_at, options);
       return OkStatus();
     }
     case QueryParam::kConsistency: {
@@ -124,6 +122,11 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
     VECTRON_ASSIGN_OR_RETURN(options.session, ParseSessionToken(call.request().session_token));
   }
   return options;
+}
+
+void SetTimeout(uint64_t seconds, TimePoint received_at, gateway::RequestOptions* options) {
+  options->timeout_s = seconds;
+  options->deadline = received_at + std::chrono::seconds(std::min(seconds, kTimeoutSecondsMax));
 }
 
 Deadline DeadlineOf(const Call& call, Duration default_timeout) {

@@ -27,6 +27,8 @@ inline constexpr std::initializer_list<QueryParam> kTimeoutParam = {QueryParam::
 StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
                                                    std::initializer_list<QueryParam> allowed,
                                                    Duration default_timeout);
+// Applies a timeout that the client specified.
+void SetTimeout(uint64_t seconds, TimePoint received_at, gateway::RequestOptions* options);
 // Returns only the deadline. An invalid timeout is ignored here and reported by ParseCallOptions.
 Deadline DeadlineOf(const Call& call, Duration default_timeout);
 

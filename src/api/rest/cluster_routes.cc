@@ -28,30 +28,12 @@ void GetTelemetry(const RestContext& context, const CallPtr& call) {
       }));
 }
 
-// The status lists collections by name. Any other name is resolved only then, because that needs a
-// quorum, and this route must work without one.
-void SendReplicas(const CallPtr& call, Deadline deadline, cluster::ClusterStatus status) {
-  const NodeId self = call->session()->node();
-  StatusOr<std::string> by_name = WriteCollectionClusterInfo(status, self, call->param(0));
-  if (by_name.ok()) return call->SendOk(*std::move(by_name));
-  call->session()->FindCollection(
-      call->param(0), {.deadline = deadline},
-      Then<cluster::CollectionInfo>(
-          call, [call, self, status = std::move(status)](const cluster::CollectionInfo& info) {
-            VECTRON_ASSIGN_OR_SEND(call, std::string body,
-                                   WriteCollectionClusterInfo(status, self, info.config.name));
-            call->SendOk(std::move(body));
-          }));
-}
-
 void GetCollectionCluster(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  call->session()->ClusterStatus(
-      options.deadline, Then<cluster::ClusterStatus>(call, [call, deadline = options.deadline](
-                                                               cluster::ClusterStatus status) {
-        SendReplicas(call, deadline, std::move(status));
-      }));
+  ReadCollectionClusterInfo(
+      call->session(), call->param(0), options.deadline,
+      Then<std::string>(call, [call](std::string info) { call->SendOk(std::move(info)); }));
 }
 
 }  // namespace

@@ -1,6 +1,4 @@
 #include <algorithm>
-#include <iterator>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
@@ -13,9 +11,8 @@
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
 #include "gateway/cluster_change.h"
-#include "gateway/partial_write.h"
+#include "gateway/collection_requests.h"
 #include "gateway/settings_change.h"
-#include "model/payload/filter_analysis.h"
 #include "model/payload/json_writer.h"
 
 namespace vectron::api::rest {
@@ -47,49 +44,12 @@ void ListCollections(const RestContext& context, const CallPtr& call) {
           }));
 }
 
-// A collection's report and the number of points with a value in each indexed field.
-struct CollectionDetails {
-  gateway::CollectionReport report;
-  IndexedCounts counts;
-};
-
-// Counts the points that have `field` and each later indexed field, then sends the response.
-void CountIndexed(const CallPtr& call, Deadline deadline,
-                  const std::shared_ptr<CollectionDetails>& details,
-                  PayloadSchema::const_iterator field) {
-  // Bounded because each counted field is kept in memory; see PayloadIndexes.
-  constexpr size_t kCountedFieldsMax = 32;
-  // A count blocks until the payload index is built. Skip counting if more payloads than this are
-  // unindexed, so that clients that poll for progress are not blocked.
-  constexpr uint64_t kUnindexedCountMax = 10'000;
-  const gateway::CollectionReport& report = details->report;
-  if (field == report.info.payload_schema.end() || details->counts.size() == kCountedFieldsMax ||
-      report.stats.unindexed_payload_count > kUnindexedCountMax) {
-    return call->SendOk(WriteCollectionInfo(report, details->counts));
-  }
-  call->session()->Count(
-      report.info.config.name, WithField(field->first),
-      {.deadline = deadline, .catalog = report.catalog},
-      ThenAlways<gateway::CountReport>(
-          call,
-          [call, deadline, details, field](const StatusOr<gateway::CountReport>& count_report) {
-            // The collection is reported even if some shards are failing. Every further count would
-            // wait for them again.
-            if (!count_report.ok())
-              return call->SendOk(WriteCollectionInfo(details->report, details->counts));
-            details->counts[field->first] = count_report->count;
-            CountIndexed(call, deadline, details, std::next(field));
-          }));
-}
-
 void GetCollection(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
-  call->session()->GetCollection(
-      call->param(0), deadline,
-      Then<gateway::CollectionReport>(call, [call, deadline](gateway::CollectionReport report) {
-        const auto details =
-            std::make_shared<CollectionDetails>(CollectionDetails{std::move(report), {}});
-        CountIndexed(call, deadline, details, details->report.info.payload_schema.begin());
+  gateway::DescribeCollection(
+      call->session(), call->param(0), deadline,
+      Then<gateway::CollectionDetails>(call, [call](const gateway::CollectionDetails& details) {
+        call->SendOk(WriteCollectionInfo(details.report, details.indexed_counts));
       }));
 }
 
@@ -136,26 +96,11 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, FieldIndexRequest request,
                          ParseCreateFieldIndex(call->request().body));
-  Callback<uint64_t> respond = SendCompletedCallback(call);
-  if (HasFlag(*call, "wait")) {
-    // A count that filters on the field waits until the index is built.
-    FilterRef filter = FilterOverIndexes({{request.field, request.index}});
-    respond =
-        Then<uint64_t>(call, [call, options, filter = std::move(filter)](uint64_t map_version) {
-          call->session()->Count(
-              call->param(0), filter,
-              {.deadline = options.deadline, .origin = gateway::RequestOptions::Origin::kQuery},
-              ThenAlways<gateway::CountReport>(
-                  call, [call, map_version](const StatusOr<gateway::CountReport>& built) {
-                    if (built.ok()) return SendCompleted(call, map_version);
-                    call->SendError(gateway::PartialWriteError(
-                        built.status(), "the index was created but is not fully built yet", 0));
-                  }));
-        });
-  }
-  call->session()->ChangeCluster(
-      cluster::SetPayloadIndex{call->param(0), std::move(request.field), std::move(request.index)},
-      options.deadline, std::move(respond));
+  using gateway::IndexWait;
+  gateway::CreatePayloadIndex(
+      call->session(), {call->param(0), std::move(request.field), std::move(request.index)},
+      HasFlag(*call, "wait") ? IndexWait::kUntilBuilt : IndexWait::kUntilCreated, options.deadline,
+      SendCompletedCallback(call));
 }
 
 void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {

@@ -11,7 +11,6 @@
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
 #include "model/payload/json_writer.h"
-#include "model/select.h"
 
 // Routes for all query types. Each route parses its body into a list of query trees and sends them
 // to the gateway in one request.
@@ -26,15 +25,6 @@ enum class ResponseShape {
   kList,         // search: [...]
   kListBatch,    // search/batch: [[...], ...]
 };
-
-// Returns a selection that covers the payloads and vectors requested by all queries.
-Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
-  Select all;
-  for (const ParsedQuery& query : queries) {
-    all = UnionOf(std::move(all), MakeSelect(query.payload, query.vectors));
-  }
-  return all;
-}
 
 Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits,
                  ResponseShape shape, JsonWriter* json) {

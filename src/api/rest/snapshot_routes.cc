@@ -1,5 +1,4 @@
 #include <absl/strings/match.h>
-#include <absl/time/time.h>
 #include <fmt/format.h>
 
 #include <memory>
@@ -13,29 +12,17 @@
 #include "api/rest/http/media_type.h"
 #include "api/rest/http/multipart.h"
 #include "backup/archive.h"
+#include "backup/snapshots.h"
 #include "base/logging.h"
-#include "base/random.h"
 #include "base/sha256.h"
 #include "model/payload/json_writer.h"
 
-// Qdrant's routes for collection snapshots. A snapshot is a backup of one collection in the default
-// target, with the label "snapshot".
+// Qdrant's routes for collection snapshots; see backup/snapshots.h.
 
 namespace vectron::api::rest {
 namespace {
 
-constexpr char kSnapshotLabel[] = "snapshot";
 constexpr char kUploadLabel[] = "upload";
-
-backup::BackupRef SnapshotRef(std::string name) {
-  return {backup::kDefaultTarget, std::move(name)};
-}
-
-backup::BackupRef NewSnapshotRef(const Clock& clock, std::string_view suffix) {
-  const std::string time = absl::FormatTime(
-      "%Y-%m-%d-%H-%M-%S", absl::FromUnixMillis(clock.WallTimeMs()), absl::UTCTimeZone());
-  return SnapshotRef(fmt::format("{}-{:016x}.{}", time, RandomSeed(), suffix));
-}
 
 // Runs `task` on `pool` with the collection in the path. An alias is resolved. An unknown name is
 // passed on as it is, because snapshots outlive their collection.
@@ -53,23 +40,8 @@ void RunForCollection(const RestContext& context, const CallPtr& call, ThreadPoo
                                   ThenAlways<cluster::CollectionInfo>(call, next));
 }
 
-bool IsSnapshotOf(const backup::BackupInfo& info, const std::string& collection) {
-  return info.label == kSnapshotLabel && info.collections.size() == 1 &&
-         info.collections[0].name == collection;
-}
-
-Status CheckSnapshotOf(const RestContext& context, const std::string& name,
-                       const std::string& collection) {
-  VECTRON_ASSIGN_OR_RETURN(const auto info, context.backups->Describe(SnapshotRef(name)));
-  VECTRON_RETURN_IF_ERROR(info.error);
-  if (IsSnapshotOf(info, collection)) return OkStatus();
-  return MakeError(Reason::kBackupNotFound,
-                   fmt::format("collection '{}' has no snapshot '{}'", collection, name));
-}
-
-StatusOr<std::string> DescribeSnapshot(const RestContext& context, const backup::BackupRef& ref) {
-  VECTRON_ASSIGN_OR_RETURN(const backup::Manifest manifest, context.backups->ReadManifest(ref));
-  return WriteSnapshotDescription(ref.name, manifest.created_at_ms, backup::ArchiveBytes(manifest));
+std::string WriteSnapshot(const backup::SnapshotInfo& info) {
+  return WriteSnapshotDescription(info.name, info.created_at_ms, info.size_bytes);
 }
 
 Status ExportSnapshot(const RestContext& context, const backup::Manifest& manifest,
@@ -148,16 +120,13 @@ void RestoreSnapshot(const RestContext& context, const CallPtr& call, const back
 
 void CreateSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
   const auto start = [&](Callback<backup::JobInfo> done) {
-    return context.backups->Create({.backup = NewSnapshotRef(*context.clock, kSnapshotLabel),
-                                    .collections = {call->param(0)},
-                                    .label = kSnapshotLabel},
-                                   std::move(done));
+    return backup::CreateSnapshot(context.backups, call->param(0), *context.clock, std::move(done));
   };
   RunBackupJob(call, params.wait, start, [&context, call, params](const backup::JobInfo& job) {
     if (!params.wait) return call->SendOk("null");
     RunBlocking(context.backup_pool, call, [&context, call, ref = job.backup]() -> Status {
-      VECTRON_ASSIGN_OR_RETURN(std::string description, DescribeSnapshot(context, ref));
-      call->SendOk(std::move(description));
+      VECTRON_ASSIGN_OR_RETURN(const auto info, backup::DescribeSnapshot(context.backups, ref));
+      call->SendOk(WriteSnapshot(info));
       return OkStatus();
     });
   });
@@ -165,17 +134,11 @@ void CreateSnapshot(const RestContext& context, const CallPtr& call, const Backu
 
 void ListSnapshots(const RestContext& context, const CallPtr& call, const BackupParams&) {
   const auto list = [&context, call](const std::string& collection) -> Status {
-    VECTRON_ASSIGN_OR_RETURN(const auto backups, context.backups->List(backup::kDefaultTarget));
+    VECTRON_ASSIGN_OR_RETURN(const auto infos, backup::ListSnapshots(context.backups, collection));
     std::string out;
     JsonWriter json(&out);
     json.Begin('[');
-    for (const backup::BackupInfo& info : backups) {
-      if (!IsSnapshotOf(info, collection)) continue;
-      const StatusOr<std::string> description = DescribeSnapshot(context, info.backup);
-      if (ReasonOf(description.status()) == Reason::kBackupNotFound) continue;  // Just deleted.
-      VECTRON_RETURN_IF_ERROR(description.status());
-      json.Raw(*description);
-    }
+    for (const backup::SnapshotInfo& info : infos) json.Raw(WriteSnapshot(info));
     json.End(']');
     call->SendOk(std::move(out));
     return OkStatus();
@@ -185,9 +148,9 @@ void ListSnapshots(const RestContext& context, const CallPtr& call, const Backup
 
 void DeleteSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
   const auto remove = [&context, call, params](const std::string& collection) -> Status {
-    VECTRON_RETURN_IF_ERROR(CheckSnapshotOf(context, call->param(1), collection));
+    VECTRON_RETURN_IF_ERROR(backup::CheckSnapshotOf(context.backups, call->param(1), collection));
     const auto start = [&](Callback<backup::JobInfo> done) {
-      return context.backups->Delete(SnapshotRef(call->param(1)), std::move(done));
+      return context.backups->Delete(backup::SnapshotRef(call->param(1)), std::move(done));
     };
     RunBackupJob(call, params.wait, start,
                  [call](const backup::JobInfo&) { call->SendOk("true"); });
@@ -199,8 +162,9 @@ void DeleteSnapshot(const RestContext& context, const CallPtr& call, const Backu
 void DownloadSnapshot(const RestContext& context, const CallPtr& call, const BackupParams&) {
   const auto download = [&context, call](const std::string& collection) -> Status {
     const std::string& name = call->param(1);
-    VECTRON_RETURN_IF_ERROR(CheckSnapshotOf(context, name, collection));
-    VECTRON_ASSIGN_OR_RETURN(const auto manifest, context.backups->ReadManifest(SnapshotRef(name)));
+    VECTRON_RETURN_IF_ERROR(backup::CheckSnapshotOf(context.backups, name, collection));
+    VECTRON_ASSIGN_OR_RETURN(const auto manifest,
+                             context.backups->ReadManifest(backup::SnapshotRef(name)));
     call->session()->RecordChange("download snapshot " + name, OkStatus());
     call->AddHeader("Content-Disposition", fmt::format("attachment; filename=\"{}\"", name));
     call->Send({.content_type = "application/octet-stream",
@@ -226,7 +190,7 @@ void UploadSnapshot(const RestContext& context, const CallPtr& call, const Backu
                   "an upload from a browser must have the content type application/octet-stream"));
   }
   RunBlocking(context.transfer_pool, call, [&context, call, params]() -> Status {
-    const backup::BackupRef ref = NewSnapshotRef(*context.clock, kUploadLabel);
+    const backup::BackupRef ref = backup::NewSnapshotRef(*context.clock, kUploadLabel);
     VECTRON_RETURN_IF_ERROR(ImportSnapshot(context, call, ref, params.checksum));
     RestoreSnapshot(context, call, ref, params.wait);
     // Jobs run in order, so this one follows the restore.
@@ -246,7 +210,7 @@ void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
                          ParseRecoverSnapshot(call->request().body));
   ThreadPool* const pool = recover.checksum.empty() ? context.backup_pool : context.transfer_pool;
   RunBlocking(pool, call, [&context, call, params, recover]() -> Status {
-    const auto ref = SnapshotRef(recover.location.substr(recover.location.rfind('/') + 1));
+    const auto ref = backup::SnapshotRef(recover.location.substr(recover.location.rfind('/') + 1));
     const StatusOr<backup::Manifest> manifest = context.backups->ReadManifest(ref);
     if (ReasonOf(manifest.status()) == Reason::kBackupNotFound ||
         !backup::ValidateBackupName(ref.name).ok()) {

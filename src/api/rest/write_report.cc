@@ -19,6 +19,8 @@ void WriteOperationFields(uint64_t operation, JsonWriter* json) {
   json->Key("operation_id").Value(operation).Key("status").Value("completed");
 }
 
+}  // namespace
+
 uint64_t OperationIdOf(const gateway::WriteReport& report) {
   uint64_t operation = 0;
   for (const auto& [shard, index] : report.token.seen) {
@@ -26,8 +28,6 @@ uint64_t OperationIdOf(const gateway::WriteReport& report) {
   }
   return operation;
 }
-
-}  // namespace
 
 void AddSessionHeader(const CallPtr& call, const SessionToken& token) {
   if (!token.seen.empty()) call->AddHeader("Vectron-Session", FormatSessionToken(token));

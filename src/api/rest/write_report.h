@@ -6,11 +6,14 @@
 
 namespace vectron::api::rest {
 
+// Returns the highest log index among the shards that were written.
+uint64_t OperationIdOf(const gateway::WriteReport& report);
+
 // Responds with {"operation_id":N,"status":"completed"}.
 void SendCompleted(const CallPtr& call, uint64_t operation);
 
-// Appends {"operation_id":N,"status":"completed","changed_count":M}, where N is the highest log
-// index among the shards that were written. Qdrant has no changed_count, and its clients ignore it.
+// Appends {"operation_id":N,"status":"completed","changed_count":M}, where N is OperationIdOf.
+// Qdrant has no changed_count, and its clients ignore it.
 void WriteCompleted(const gateway::WriteReport& report, JsonWriter* json);
 
 // Responds to a write as WriteCompleted does, or with the error and the lists of done, not done and

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <set>
+#include <utility>
 #include <vector>
 
 #include "api/rest/dialect/version.h"
@@ -164,6 +165,26 @@ StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& s
   for (const Group* group : shards) WriteTransfers(*group, &json);
   json.End(']').End('}');
   return out;
+}
+
+// The status lists collections by name. Any other name is resolved only then, because that needs a
+// quorum, and this request must work without one.
+void ReadCollectionClusterInfo(gateway::Gateway* gateway, std::string name, Deadline deadline,
+                               Callback<std::string> done) {
+  auto write = [gateway, name = std::move(name), deadline,
+                done = std::move(done)](StatusOr<cluster::ClusterStatus> status) mutable {
+    if (!status.ok()) return done(status.status());
+    const NodeId self = gateway->node();
+    StatusOr<std::string> by_name = WriteCollectionClusterInfo(*status, self, name);
+    if (by_name.ok()) return done(std::move(by_name));
+    gateway->FindCollection(name, {.deadline = deadline},
+                            [self, status = *std::move(status), done = std::move(done)](
+                                const StatusOr<cluster::CollectionInfo>& info) mutable {
+                              if (!info.ok()) return done(info.status());
+                              done(WriteCollectionClusterInfo(status, self, info->config.name));
+                            });
+  };
+  gateway->ClusterStatus(deadline, std::move(write));
 }
 
 }  // namespace vectron::api::rest

@@ -7,6 +7,7 @@
 #include "base/error.h"
 #include "base/ids.h"
 #include "cluster/placement_api.h"
+#include "gateway/gateway.h"
 
 // Formats the cluster status in Qdrant's format. Peers are nodes, and the consensus state is that
 // of the placement group. `self` is the local node.
@@ -25,5 +26,10 @@ std::string WriteTelemetry(const cluster::ClusterStatus& status, NodeId self,
 // Returns the result of GET /collections/{name}/cluster, or COLLECTION_NOT_FOUND.
 StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& status, NodeId self,
                                                  std::string_view collection);
+
+// Reads the status and passes that result to `done`. `name` may be an alias. `gateway` must outlive
+// the call.
+void ReadCollectionClusterInfo(gateway::Gateway* gateway, std::string name, Deadline deadline,
+                               Callback<std::string> done);
 
 }  // namespace vectron::api::rest

@@ -20,26 +20,6 @@ namespace {
 // Selector paths are processed again for each payload in a response.
 constexpr size_t kSelectedPathsMax = 1'000;
 
-Status CheckSelected(const PayloadSelector& selector) {
-  if (selector.paths.size() <= kSelectedPathsMax) return OkStatus();
-  return MakeError(Reason::kLimitExceeded, fmt::format("with_payload has {} paths, the limit is {}",
-                                                       selector.paths.size(), kSelectedPathsMax));
-}
-
-constexpr std::string_view kIdForms = "a point id is an unsigned 64-bit integer or a UUID";
-
-// Applies `selector` to `payload`, which is "" if the point has none.
-StatusOr<std::string> SelectPayload(const std::string& payload, const PayloadSelector& selector) {
-  switch (selector.mode) {
-    case PayloadSelector::Mode::kInclude:
-      return SelectFromPayload(payload, selector.paths);
-    case PayloadSelector::Mode::kExclude:
-      return RemoveFromPayload(payload, selector.paths);
-    default:
-      return payload.empty() ? std::string("{}") : payload;
-  }
-}
-
 template <typename T>
 void WriteNumbers(const std::vector<T>& values, JsonWriter* json) {
   json->Begin('[');
@@ -77,10 +57,7 @@ void WriteVectors(const std::vector<NamedVector>& vectors, const VectorSelector&
   json->Begin('{');
   for (const NamedVector& vector : vectors) {
     // The record may contain vectors that only another query in the batch requested.
-    if (!selector.names.empty() && std::find(selector.names.begin(), selector.names.end(),
-                                             vector.name) == selector.names.end()) {
-      continue;
-    }
+    if (!selector.Includes(vector.name)) continue;
     json->Key(vector.name);
     WriteVector(vector, json);
   }
@@ -95,7 +72,7 @@ StatusOr<PointId> PointIdFromText(std::string_view text) {
   uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error == std::errc() && end == text.data() + text.size()) return PointId(number);
-  return InvalidArgument(fmt::format("'{}': {}", text.substr(0, 64), kIdForms));
+  return InvalidArgument(fmt::format("'{}': {}", text.substr(0, 64), kPointIdForms));
 }
 
 Status ReadPointId(JsonReader* json, PointId* id) {
@@ -104,7 +81,7 @@ Status ReadPointId(JsonReader* json, PointId* id) {
     case JsonReader::Kind::kNumber: {
       uint64_t number = 0;
       const Status status = json->ReadUint(&number);
-      if (!status.ok()) return Annotate(status, kIdForms);
+      if (!status.ok()) return Annotate(status, kPointIdForms);
       *id = PointId(number);
       return OkStatus();
     }
@@ -112,12 +89,12 @@ Status ReadPointId(JsonReader* json, PointId* id) {
       std::string text;
       VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
       auto uuid = CanonicalUuid(text);
-      if (!uuid.has_value()) return json->Error(kIdForms);
+      if (!uuid.has_value()) return json->Error(kPointIdForms);
       *id = PointId(*std::move(uuid));
       return OkStatus();
     }
     default:
-      return json->Error(kIdForms);
+      return json->Error(kPointIdForms);
   }
 }
 
@@ -135,14 +112,17 @@ Status ReadPointIds(JsonReader* json, std::vector<PointId>* ids) {
   return json->ReadArray([&] { return ReadPointId(json, &ids->emplace_back()); });
 }
 
+StatusOr<PayloadPath> PayloadPathFromText(std::string text) {
+  if (text.find_first_of(".[]\"") != std::string::npos) return PayloadPath::Parse(text);
+  PayloadPath path;
+  path.steps = {{.kind = PayloadPath::Step::Kind::kKey, .key = std::move(text)}};
+  return path;
+}
+
 Status ReadPayloadPath(JsonReader* json, PayloadPath* path) {
   std::string text;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
-  if (text.find_first_of(".[]\"") == std::string::npos) {
-    path->steps = {{.kind = PayloadPath::Step::Kind::kKey, .key = std::move(text)}};
-    return gateway::ChargeDecodedPath(*path);
-  }
-  StatusOr<PayloadPath> parsed = PayloadPath::Parse(text);
+  StatusOr<PayloadPath> parsed = PayloadPathFromText(std::move(text));
   if (!parsed.ok()) return json->Error(std::string(parsed.status().message()));
   *path = *std::move(parsed);
   return gateway::ChargeDecodedPath(*path);
@@ -188,19 +168,41 @@ Status ReadVectorSelector(JsonReader* json, VectorSelector* selector) {
   if (json->Peek() != JsonReader::Kind::kArray) {
     return json->Error("expected true, false or an array of vector names");
   }
-  // Without duplicates, because the list is searched for every vector of every record.
-  std::vector<std::string>& names = selector->names;
-  VECTRON_RETURN_IF_ERROR(json->ReadArray([&]() -> Status {
+  return json->ReadArray([&]() -> Status {
     std::string name;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-    if (std::find(names.begin(), names.end(), name) != names.end()) return OkStatus();
-    if (names.size() == kVectorNamesMax) return json->Error("too many vector names");
-    names.push_back(std::move(name));
-    return OkStatus();
-  }));
-  std::sort(names.begin(), names.end());
-  selector->enabled = !names.empty();
-  return OkStatus();
+    return selector->Add(name) ? OkStatus() : json->Error("too many vector names");
+  });
+}
+
+bool VectorSelector::Add(const std::string& name) {
+  const auto position = std::lower_bound(names.begin(), names.end(), name);
+  if (position != names.end() && *position == name) return true;
+  if (names.size() == kVectorNamesMax) return false;
+  names.insert(position, name);
+  enabled = true;
+  return true;
+}
+
+bool VectorSelector::Includes(const std::string& name) const {
+  return names.empty() || std::find(names.begin(), names.end(), name) != names.end();
+}
+
+Status CheckSelected(const PayloadSelector& selector) {
+  if (selector.paths.size() <= kSelectedPathsMax) return OkStatus();
+  return MakeError(Reason::kLimitExceeded, fmt::format("with_payload has {} paths, the limit is {}",
+                                                       selector.paths.size(), kSelectedPathsMax));
+}
+
+StatusOr<std::string> SelectPayload(const std::string& payload, const PayloadSelector& selector) {
+  switch (selector.mode) {
+    case PayloadSelector::Mode::kInclude:
+      return SelectFromPayload(payload, selector.paths);
+    case PayloadSelector::Mode::kExclude:
+      return RemoveFromPayload(payload, selector.paths);
+    default:
+      return payload.empty() ? std::string("{}") : payload;
+  }
 }
 
 Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors) {

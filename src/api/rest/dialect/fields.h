@@ -19,6 +19,9 @@
 
 namespace vectron::api::rest {
 
+inline constexpr std::string_view kPointIdForms =
+    "a point id is an unsigned 64-bit integer or a UUID";
+
 // Parse a point id in Qdrant's format: an unsigned 64-bit integer, or a UUID in any common form
 // (with or without hyphens, either case, braces, urn:uuid:). UUIDs are normalized to the lower-case
 // hyphenated form.
@@ -45,8 +48,11 @@ struct PayloadSelector {
 // Selects the vectors to include in a response.
 struct VectorSelector {
   bool enabled = false;
-  std::vector<std::string> names;  // Empty selects all vectors.
+  std::vector<std::string> names;  // Sorted and unique. Empty selects all vectors.
 
+  // Selects one more vector. Returns false if there are more names than a collection can have.
+  bool Add(const std::string& name);
+  bool Includes(const std::string& name) const;
   static VectorSelector All() { return {true, {}}; }
 };
 
@@ -55,9 +61,14 @@ Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector);
 // with_vector: true or [name ...].
 Status ReadVectorSelector(JsonReader* json, VectorSelector* selector);
 Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors);
+// Returns LIMIT_EXCEEDED if `selector` has too many paths.
+Status CheckSelected(const PayloadSelector& selector);
+// Applies `selector` to `payload`, which is "" if the point has none.
+StatusOr<std::string> SelectPayload(const std::string& payload, const PayloadSelector& selector);
 
-// Reads a payload path. A string without '.', '[', ']' or '"' is a top-level key, regardless of its
-// other characters.
+// Parses a payload path. A string without '.', '[', ']' or '"' is a top-level key, regardless of
+// its other characters.
+StatusOr<PayloadPath> PayloadPathFromText(std::string text);
 Status ReadPayloadPath(JsonReader* json, PayloadPath* path);
 Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths);
 

@@ -63,15 +63,10 @@ StatusOr<uint32_t> ParseScoreName(std::string_view name) {
 class FormulaParser {
  public:
   Status Read(Value value, size_t depth, gateway::Expression* term) {
-    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(gateway::Expression)));
-    if (++term_count_ > gateway::kFormulaTermsMax || depth > gateway::kFormulaDepthMax) {
-      return MakeError(Reason::kLimitExceeded,
-                       fmt::format("more than {} terms, or nested more than {} deep",
-                                   gateway::kFormulaTermsMax, gateway::kFormulaDepthMax));
-    }
+    VECTRON_RETURN_IF_ERROR(ChargeFormulaTerm(++term_count_, depth));
     std::string_view name;
     if (value.is_number()) return ReadConstant(value, term);
-    if (value.get(name) == simdjson::SUCCESS) return ReadVariable(name, term);
+    if (value.get(name) == simdjson::SUCCESS) return SetFormulaVariable(name, term);
     simdjson::dom::object object;
     if (value.get(object) != simdjson::SUCCESS || object.size() == 0) {
       return InvalidArgument("expected a number, a field, a condition or an operation");
@@ -117,17 +112,6 @@ class FormulaParser {
   static Status ReadConstant(Value value, gateway::Expression* term) {
     term->op = Op::kConstant;
     return ReadNumber(value, &term->constant.emplace());
-  }
-
-  static Status ReadVariable(std::string_view name, gateway::Expression* term) {
-    if (!name.empty() && name.front() == '$') {
-      term->op = Op::kScore;
-      VECTRON_ASSIGN_OR_RETURN(term->prefetch, ParseScoreName(name));
-      return OkStatus();
-    }
-    term->op = Op::kField;
-    VECTRON_ASSIGN_OR_RETURN(term->path, gateway::DecodePayloadPath(name));
-    return OkStatus();
   }
 
   // Sets `is_known` to false if `key` is not an operation.
@@ -211,16 +195,8 @@ class FormulaParser {
   }
 
   static Status ReadTime(Value value, gateway::Expression* term) {
-    constexpr double kMicrosPerSecond = 1e6;
     std::string_view text;
-    const auto error = value.get(text);
-    const auto time = error == simdjson::SUCCESS ? ParseTimeUs(text) : std::nullopt;
-    if (!time.has_value()) {
-      return InvalidArgument("expected a date such as 2023-02-08T10:49:00Z");
-    }
-    term->op = Op::kConstant;
-    term->constant = static_cast<double>(*time) / kMicrosPerSecond;
-    return OkStatus();
+    return SetFormulaTime(value.get(text) == simdjson::SUCCESS ? text : "", term);
   }
 
   static Status ReadDistance(Value value, gateway::Expression* term) {
@@ -247,6 +223,41 @@ class FormulaParser {
 
 }  // namespace
 
+Status ChargeFormulaTerm(size_t term_count, size_t depth) {
+  if (term_count > gateway::kFormulaTermsMax || depth > gateway::kFormulaDepthMax) {
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("more than {} terms, or nested more than {} deep",
+                                 gateway::kFormulaTermsMax, gateway::kFormulaDepthMax));
+  }
+  return gateway::ChargeDecoded(sizeof(gateway::Expression));
+}
+
+Status SetFormulaVariable(std::string_view name, gateway::Expression* term) {
+  if (!name.empty() && name.front() == '$') {
+    term->op = Op::kScore;
+    VECTRON_ASSIGN_OR_RETURN(term->prefetch, ParseScoreName(name));
+    return OkStatus();
+  }
+  term->op = Op::kField;
+  VECTRON_ASSIGN_OR_RETURN(term->path, gateway::DecodePayloadPath(name));
+  return OkStatus();
+}
+
+Status SetFormulaTime(std::string_view text, gateway::Expression* term) {
+  constexpr double kMicrosPerSecond = 1e6;
+  const std::optional<int64_t> time = ParseTimeUs(text);
+  if (!time.has_value()) return InvalidArgument("expected a date such as 2023-02-08T10:49:00Z");
+  term->op = Op::kConstant;
+  term->constant = static_cast<double>(*time) / kMicrosPerSecond;
+  return OkStatus();
+}
+
+StatusOr<std::string> CanonicalVariable(std::string_view name) {
+  gateway::Expression term;
+  VECTRON_RETURN_IF_ERROR(SetFormulaVariable(name, &term));
+  return term.op == Op::kScore ? gateway::ScoreName(term.prefetch) : term.path.ToString();
+}
+
 Status ReadFormula(JsonReader* json, gateway::Expression* formula) {
   std::string_view raw;
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
@@ -262,14 +273,7 @@ Status ReadFormula(JsonReader* json, gateway::Expression* formula) {
 Status ReadFormulaDefaults(JsonReader* json, std::map<std::string, std::string>* defaults) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
-    std::string name(key);
-    if (!key.empty() && key.front() == '$') {
-      VECTRON_ASSIGN_OR_RETURN(const uint32_t prefetch, ParseScoreName(key));
-      name = gateway::ScoreName(prefetch);
-    } else {
-      VECTRON_ASSIGN_OR_RETURN(const PayloadPath path, gateway::DecodePayloadPath(key));
-      name = path.ToString();
-    }
+    VECTRON_ASSIGN_OR_RETURN(const std::string name, CanonicalVariable(key));
     std::string_view raw;
     VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
     (*defaults)[name] = raw;

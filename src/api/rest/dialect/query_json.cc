@@ -10,6 +10,7 @@
 #include "api/rest/dialect/query_kinds.h"
 #include "api/rest/dialect/query_vector.h"
 #include "api/rest/dialect/vector_json.h"
+#include "model/select.h"
 
 namespace vectron::api::rest {
 namespace {
@@ -213,7 +214,7 @@ class QueryReader {
       if (try_read(key, &status) || TryReadCommon(key, query, &status)) return status;
       return json_->UnknownField(key);
     }));
-    FinishTree(&query->tree);
+    SetLookupDefault(&query->tree);
     return OkStatus();
   }
 
@@ -283,18 +284,11 @@ class QueryReader {
         if (key == "limit") return ReadUint32(json_, 1, UINT32_MAX, &prefetch.limit);
         return TryReadSetting(key, &prefetch, &status) ? status : json_->UnknownField(key);
       }));
-      FinishTree(&prefetch);
+      SetLookupDefault(&prefetch);
       tree->prefetches.push_back(std::move(prefetch));
       return OkStatus();
     };
     return json_->Peek() == Kind::kArray ? json_->ReadArray(read) : read();
-  }
-
-  // A lookup without a vector name defaults to the vector being searched.
-  static void FinishTree(gateway::QueryTree* tree) {
-    if (tree->lookup_from.has_value() && tree->lookup_from->vector_name.empty()) {
-      tree->lookup_from->vector_name = tree->vector_name;
-    }
   }
 
   Status ReadLimit(ParsedQuery* query) {
@@ -394,6 +388,20 @@ StatusOr<ParsedGroups> ParseGroups(std::string_view body, ReadOne read) {
 }
 
 }  // namespace
+
+Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
+  Select all;
+  for (const ParsedQuery& query : queries) {
+    all = UnionOf(std::move(all), MakeSelect(query.payload, query.vectors));
+  }
+  return all;
+}
+
+void SetLookupDefault(gateway::QueryTree* tree) {
+  if (tree->lookup_from.has_value() && tree->lookup_from->vector_name.empty()) {
+    tree->lookup_from->vector_name = tree->vector_name;
+  }
+}
 
 StatusOr<ParsedQuery> ParseQuery(std::string_view body) {
   return ParseOne(body, &QueryReader::ReadQuery);

@@ -20,6 +20,11 @@ struct ParsedQuery {
   VectorSelector vectors;
 };
 
+// Returns a selection that covers the payloads and vectors requested by all queries.
+Select UnionOfSelects(const std::vector<ParsedQuery>& queries);
+// A lookup without a vector name defaults to the vector being searched.
+void SetLookupDefault(gateway::QueryTree* tree);
+
 // …/points/query and …/points/query/batch.
 StatusOr<ParsedQuery> ParseQuery(std::string_view body);
 StatusOr<std::vector<ParsedQuery>> ParseQueryBatch(std::string_view body, const Limits& limits);

@@ -25,6 +25,8 @@ Status ReadIndices(JsonReader* json, std::vector<uint32_t>* indices) {
   });
 }
 
+}  // namespace
+
 void SortByIndex(std::vector<float>* values, std::vector<uint32_t>* indices) {
   if (std::is_sorted(indices->begin(), indices->end())) return;
   std::vector<std::pair<uint32_t, float>> pairs;
@@ -34,7 +36,18 @@ void SortByIndex(std::vector<float>* values, std::vector<uint32_t>* indices) {
   for (size_t i = 0; i < pairs.size(); ++i) std::tie((*indices)[i], (*values)[i]) = pairs[i];
 }
 
-}  // namespace
+StatusOr<QueryVector> EmbedText(const std::string& text, const std::string& model,
+                                const std::string& options, Bm25Role role) {
+  if (!absl::EqualsIgnoreCase(model, "qdrant/bm25")) {
+    return MakeError(Reason::kUnsupported,
+                     "the only model is qdrant/bm25, which embeds text as a sparse vector; for "
+                     "other models, send the vector instead");
+  }
+  VECTRON_ASSIGN_OR_RETURN(const Bm25Options parsed, ParseBm25Options(options));
+  VECTRON_ASSIGN_OR_RETURN(Bm25Embedding embedding, EmbedBm25(text, parsed, role));
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedEmbedding(text, embedding.indices.size()));
+  return QueryVector{std::move(embedding.values), std::move(embedding.indices)};
+}
 
 bool VectorObject::TryRead(JsonReader* json, std::string_view key, Status* status) {
   if (key == "indices") {
@@ -52,7 +65,7 @@ bool VectorObject::TryRead(JsonReader* json, std::string_view key, Status* statu
     *status = json->ReadRaw(&raw);
     options_ = raw;
   } else if (key == "image" || key == "object") {
-    *status = json->Unsupported("only text can be embedded by the server; send the vector instead");
+    *status = json->Unsupported(kOnlyText);
   } else {
     return false;
   }
@@ -76,22 +89,12 @@ StatusOr<QueryVector> VectorObject::Finish(JsonReader* json) {
 
 StatusOr<QueryVector> VectorObject::Embed(JsonReader* json) const {
   if (!text_.has_value()) return json->Error("'text' is missing");
-  if (!absl::EqualsIgnoreCase(model_, "qdrant/bm25")) {
-    return json->Unsupported(
-        "the only model is qdrant/bm25, which embeds text as a sparse vector; for other models, "
-        "send the vector instead");
-  }
-  const auto locate = [json](const Status& status) {
-    const Reason reason = ReasonOf(status);
-    if (reason == Reason::kLimitExceeded || reason == Reason::kOverloaded) return status;
-    return json->Error(std::string(status.message()));
-  };
-  const StatusOr<Bm25Options> options = ParseBm25Options(options_);
-  if (!options.ok()) return locate(options.status());
-  StatusOr<Bm25Embedding> embedding = EmbedBm25(*text_, *options, role_);
-  if (!embedding.ok()) return locate(embedding.status());
-  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedEmbedding(*text_, embedding->indices.size()));
-  return QueryVector{std::move(embedding->values), std::move(embedding->indices)};
+  StatusOr<QueryVector> vector = EmbedText(*text_, model_, options_, role_);
+  const Reason reason = ReasonOf(vector.status());
+  if (vector.ok() || reason == Reason::kLimitExceeded || reason == Reason::kOverloaded)
+    return vector;
+  const std::string message(vector.status().message());
+  return reason == Reason::kUnsupported ? json->Unsupported(message) : json->Error(message);
 }
 
 StatusOr<QueryVector> ReadVectorObject(JsonReader* json, Bm25Role role) {

@@ -17,6 +17,16 @@
 
 namespace vectron::api::rest {
 
+inline constexpr std::string_view kOnlyText =
+    "only text can be embedded by the server; send the vector instead";
+
+// Sorts the components of a sparse vector. Both lists must have the same length.
+void SortByIndex(std::vector<float>* values, std::vector<uint32_t>* indices);
+// Embeds `text` as a sparse vector. `options` is a JSON object, or empty. Returns UNSUPPORTED for
+// any model but qdrant/bm25.
+StatusOr<QueryVector> EmbedText(const std::string& text, const std::string& model,
+                                const std::string& options, Bm25Role role);
+
 // Parses a vector given as a JSON object, in one of two forms:
 // - A sparse vector with unique indices in any order: {"indices":[7,3],"values":[0.5,1]}.
 // - A text to embed as a sparse vector: {"text":"...","model":"qdrant/bm25","options":{...}}.

@@ -300,12 +300,16 @@ StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json) {
 StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json) {
   VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, ReadSetPayload(json));
   auto& set = std::get<SetPayload>(request.op);
-  if (!set.at.steps.empty()) {
-    return json->Unsupported(
-        "'key' is not supported when overwriting payloads: the whole payload is replaced");
-  }
+  if (!set.at.steps.empty()) return json->Unsupported(kNoKeyInOverwrite);
   OverwritePayload op{std::move(set.ids), std::move(set.payload)};
   return gateway::WriteRequest{std::move(op), std::move(request.filter)};
+}
+
+void MoveTopLevelKeys(DeletePayloadKeys* op) {
+  for (PayloadPath& path : op->paths) {
+    if (path.steps.size() == 1) op->keys.push_back(std::move(path.steps.front().key));
+  }
+  std::erase_if(op->paths, [](const PayloadPath& path) { return path.steps.size() == 1; });
 }
 
 StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json) {
@@ -318,10 +322,7 @@ StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json) {
     return ReadPayloadPaths(json, &op.paths);
   }));
   if (!has_keys) return json->Error("'keys' is missing");
-  for (PayloadPath& path : op.paths) {
-    if (path.steps.size() == 1) op.keys.push_back(std::move(path.steps.front().key));
-  }
-  std::erase_if(op.paths, [](const PayloadPath& path) { return path.steps.size() == 1; });
+  MoveTopLevelKeys(&op);
   op.ids = std::move(points.ids);
   return gateway::WriteRequest{std::move(op), std::move(points.filter)};
 }

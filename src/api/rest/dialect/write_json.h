@@ -15,6 +15,12 @@
 
 namespace vectron::api::rest {
 
+inline constexpr std::string_view kNoKeyInOverwrite =
+    "'key' is not supported when overwriting payloads: the whole payload is replaced";
+
+// Moves the paths that have one step to `keys`.
+void MoveTopLevelKeys(DeletePayloadKeys* op);
+
 // Parses one write from the next JSON object.
 using WriteParser = StatusOr<gateway::WriteRequest> (*)(JsonReader* json);
 

@@ -1,0 +1,66 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "api/grpc/grpc_service.h"
+#include "api/grpc/request_head.h"
+#include "api/grpc/request_parser.h"
+#include "auth/session.h"
+#include "gateway/decode_budget.h"
+#include "net/grpc/service.h"
+#include "net/grpc/status.h"
+
+namespace vectron::api {
+
+// Returns the gateway, with the rights of the sender of a ClientService's call.
+template <typename Call>
+auth::Session* SessionOf(Call* call) {
+  return static_cast<auth::Session*>(call->context().get());
+}
+
+// The base of the gRPC services that clients call. A method that is added here runs only for an
+// authenticated sender, and its request is parsed and converted within a budget.
+class ClientService : public net::Service {
+ protected:
+  ClientService(std::string name, const GrpcServiceOptions& options)
+      : net::Service(std::move(name)), options_(options) {}
+
+  // `method` runs in the request's DecodeScope, and must arrange for the call to be finished.
+  template <typename Request, typename Response>
+  void AddClientMethod(std::string_view name,
+                       std::function<void(net::UnaryCall<Request, Response>*)> method) {
+    using Call = net::UnaryCall<Request, Response>;
+    const auto admit = [this](Call* call, const net::CallHead& head) -> Status {
+      VECTRON_ASSIGN_OR_RETURN(call->context(), options_.access->Authenticate(RequestHeadOf(head)));
+      return OkStatus();
+    };
+    const auto parse = [this](Call* call, std::string_view bytes, Request* request) {
+      call->request_memory() = gateway::MakeDecodeCharge(
+          options_.decode_budget, call->DeadlineBy(*options_.clock), &call->cancelled());
+      const gateway::DecodeScope scope(call->request_memory().get());
+      return ParseRequest(bytes, request);
+    };
+    const auto run = [method = std::move(method)](Call* call) {
+      const std::shared_ptr<MemoryCharge> memory = call->request_memory();
+      const gateway::DecodeScope scope(memory.get());
+      method(call);
+    };
+    const auto serve = [this, run](Call* call) {
+      if (SessionOf(call)->is_confirmed()) return run(call);
+      call->ForbidRunningInline();
+      SessionOf(call)->Confirm(call->DeadlineBy(*options_.clock),
+                               [call, run](const Status& status) {
+                                 status.ok() ? run(call) : call->Finish(net::ToGrpcStatus(status));
+                               });
+    };
+    AddUnary<Request, Response>(name, serve, parse, admit);
+  }
+
+  const GrpcServiceOptions options_;
+};
+
+}  // namespace vectron::api

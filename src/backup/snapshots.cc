@@ -1,0 +1,73 @@
+#include "backup/snapshots.h"
+
+#include <absl/time/time.h>
+#include <fmt/format.h>
+
+#include <utility>
+
+#include "backup/archive.h"
+#include "base/random.h"
+
+namespace vectron::backup {
+namespace {
+
+constexpr char kSnapshotLabel[] = "snapshot";
+
+bool IsSnapshotOf(const BackupInfo& info, const std::string& collection) {
+  return info.label == kSnapshotLabel && info.collections.size() == 1 &&
+         info.collections[0].name == collection;
+}
+
+}  // namespace
+
+BackupRef SnapshotRef(std::string name) { return {kDefaultTarget, std::move(name)}; }
+
+BackupRef NewSnapshotRef(const Clock& clock, std::string_view suffix) {
+  const std::string time = absl::FormatTime(
+      "%Y-%m-%d-%H-%M-%S", absl::FromUnixMillis(clock.WallTimeMs()), absl::UTCTimeZone());
+  return SnapshotRef(fmt::format("{}-{:016x}.{}", time, RandomSeed(), suffix));
+}
+
+StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection, const Clock& clock,
+                                 Callback<JobInfo> done) {
+  return backups->Create({.backup = NewSnapshotRef(clock, kSnapshotLabel),
+                          .collections = {std::move(collection)},
+                          .label = kSnapshotLabel},
+                         std::move(done));
+}
+
+StatusOr<SnapshotInfo> DescribeSnapshot(BackupService* backups, const BackupRef& ref) {
+  VECTRON_ASSIGN_OR_RETURN(const Manifest manifest, backups->ReadManifest(ref));
+  return SnapshotInfo{ref.name, manifest.created_at_ms, ArchiveBytes(manifest)};
+}
+
+StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
+                                                  const std::string& collection) {
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<BackupInfo> infos, backups->List(kDefaultTarget));
+  std::vector<SnapshotInfo> snapshots;
+  for (const BackupInfo& info : infos) {
+    if (!IsSnapshotOf(info, collection)) continue;
+    StatusOr<SnapshotInfo> snapshot = DescribeSnapshot(backups, info.backup);
+    if (ReasonOf(snapshot.status()) == Reason::kBackupNotFound) continue;  // Just deleted.
+    VECTRON_RETURN_IF_ERROR(snapshot.status());
+    snapshots.push_back(*std::move(snapshot));
+  }
+  return snapshots;
+}
+
+Status CheckSnapshotOf(BackupService* backups, const std::string& name,
+                       const std::string& collection) {
+  VECTRON_ASSIGN_OR_RETURN(const BackupInfo info, backups->Describe(SnapshotRef(name)));
+  VECTRON_RETURN_IF_ERROR(info.error);
+  if (IsSnapshotOf(info, collection)) return OkStatus();
+  return MakeError(Reason::kBackupNotFound,
+                   fmt::format("collection '{}' has no snapshot '{}'", collection, name));
+}
+
+std::string DescribeQueuedJob(const StatusOr<JobInfo>& job) {
+  if (!job.ok()) return "queue a backup job";
+  return fmt::format("queue job {} for backup {} in target {}", job->id, job->backup.name,
+                     job->backup.target);
+}
+
+}  // namespace vectron::backup

@@ -1,0 +1,101 @@
+#include "gateway/collection_requests.h"
+
+#include <algorithm>
+#include <iterator>
+#include <memory>
+#include <utility>
+
+#include "gateway/partial_write.h"
+#include "model/payload/filter_analysis.h"
+
+namespace vectron::gateway {
+namespace {
+
+// Counts the points that have `field` and each later indexed field.
+void CountIndexedFields(Gateway* gateway, Deadline deadline,
+                        const std::shared_ptr<CollectionDetails>& details,
+                        PayloadSchema::const_iterator field, Callback<CollectionDetails> done) {
+  // Bounded because each counted field is kept in memory; see PayloadIndexes.
+  constexpr size_t kCountedFieldsMax = 32;
+  // A count blocks until the payload index is built. Skip counting if more payloads than this are
+  // unindexed, so that clients that poll for progress are not blocked.
+  constexpr uint64_t kUnindexedCountMax = 10'000;
+  const CollectionReport& report = details->report;
+  if (field == report.info.payload_schema.end() ||
+      details->indexed_counts.size() == kCountedFieldsMax ||
+      report.stats.unindexed_payload_count > kUnindexedCountMax) {
+    return done(std::move(*details));
+  }
+  gateway->Count(report.info.config.name, WithField(field->first),
+                 {.deadline = deadline, .catalog = report.catalog},
+                 [gateway, deadline, details, field,
+                  done = std::move(done)](const StatusOr<CountReport>& counted) mutable {
+                   // The collection is reported even if some shards are failing. Every further
+                   // count would wait for them again.
+                   if (!counted.ok()) return done(std::move(*details));
+                   details->indexed_counts[field->first] = counted->count;
+                   CountIndexedFields(gateway, deadline, details, std::next(field),
+                                      std::move(done));
+                 });
+}
+
+StatusOr<std::vector<AliasEntry>> AliasEntriesOf(const std::vector<cluster::CollectionInfo>& infos,
+                                                 const std::string& collection) {
+  std::vector<AliasEntry> entries;
+  bool is_known = collection.empty();
+  for (const cluster::CollectionInfo& info : infos) {
+    is_known |= std::count(info.aliases.begin(), info.aliases.end(), collection) > 0;
+    if (!collection.empty() && info.config.name != collection) continue;
+    is_known = true;
+    for (const std::string& alias : info.aliases) entries.push_back({alias, info.config.name});
+  }
+  if (!is_known) return CollectionNotFound(collection);
+  return entries;
+}
+
+}  // namespace
+
+void DescribeCollection(Gateway* gateway, std::string name, Deadline deadline,
+                        Callback<CollectionDetails> done) {
+  gateway->GetCollection(
+      std::move(name), deadline,
+      [gateway, deadline, done = std::move(done)](StatusOr<CollectionReport> report) mutable {
+        if (!report.ok()) return done(report.status());
+        const auto details =
+            std::make_shared<CollectionDetails>(CollectionDetails{*std::move(report), {}});
+        CountIndexedFields(gateway, deadline, details, details->report.info.payload_schema.begin(),
+                           std::move(done));
+      });
+}
+
+void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, IndexWait wait,
+                        Deadline deadline, Callback<uint64_t> done) {
+  if (wait == IndexWait::kUntilCreated) {
+    return gateway->ChangeCluster(std::move(change), deadline, std::move(done));
+  }
+  // A count that filters on the field waits until the index is built.
+  auto count = [gateway, deadline, collection = change.collection,
+                filter = FilterOverIndexes({{change.field, *change.index}}),
+                done = std::move(done)](StatusOr<uint64_t> version) mutable {
+    if (!version.ok()) return done(version.status());
+    gateway->Count(collection, filter,
+                   {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
+                   [version, done = std::move(done)](const StatusOr<CountReport>& built) mutable {
+                     if (built.ok()) return done(version);
+                     done(PartialWriteError(built.status(),
+                                            "the index was created but is not fully built yet", 0));
+                   });
+  };
+  gateway->ChangeCluster(std::move(change), deadline, std::move(count));
+}
+
+void ListAliases(Gateway* gateway, std::string collection, Deadline deadline,
+                 Callback<std::vector<AliasEntry>> done) {
+  gateway->ListCollections(
+      deadline, [collection = std::move(collection), done = std::move(done)](
+                    const StatusOr<std::vector<cluster::CollectionInfo>>& infos) mutable {
+        infos.ok() ? done(AliasEntriesOf(*infos, collection)) : done(infos.status());
+      });
+}
+
+}  // namespace vectron::gateway

@@ -1,0 +1,39 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <string>
+#include <vector>
+
+#include "gateway/gateway.h"
+
+// Requests about collections that are composed of gateway calls, shared by the front ends.
+// `gateway` must outlive each request.
+
+namespace vectron::gateway {
+
+struct CollectionDetails {
+  CollectionReport report;
+  // The number of points with a value in each indexed field. Fields that were not counted are
+  // missing: while the indexes are being built, if a shard fails, or if there are very many.
+  std::map<std::string, uint64_t, std::less<>> indexed_counts;
+};
+void DescribeCollection(Gateway* gateway, std::string name, Deadline deadline,
+                        Callback<CollectionDetails> done);
+
+enum class IndexWait { kUntilCreated, kUntilBuilt };
+// `change` must have an index. Returns the version of the first map that includes it.
+void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, IndexWait wait,
+                        Deadline deadline, Callback<uint64_t> done);
+
+struct AliasEntry {
+  std::string alias;
+  std::string collection;
+};
+// Lists the aliases of `collection`, or of all collections if it is empty. An alias is not
+// resolved, and so has no aliases. Fails with COLLECTION_NOT_FOUND for any other unknown name.
+void ListAliases(Gateway* gateway, std::string collection, Deadline deadline,
+                 Callback<std::vector<AliasEntry>> done);
+
+}  // namespace vectron::gateway

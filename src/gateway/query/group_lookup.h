@@ -1,0 +1,21 @@
+#pragma once
+
+#include <optional>
+#include <string>
+
+#include "gateway/gateway.h"
+
+namespace vectron::gateway {
+
+struct GroupsWithLookup {
+  GroupsReport report;
+  RecordsReport looked_up;  // The points whose ids are the groups' values; see PointIdOf.
+};
+
+// Runs a grouped query. If `lookup` is set, then reads those parts of the groups' points from
+// `query.lookup_collection`. Both steps see the same metadata. `gateway` must outlive the call.
+void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery query,
+                           Select select, std::optional<Select> lookup, RequestOptions options,
+                           Callback<GroupsWithLookup> done);
+
+}  // namespace vectron::gateway
