@@ -1,4 +1,5 @@
-# vectron_proto(<name> PROTOS a.proto ... [GRPC] [DEPS x ...] [COLD [a.proto ...]])
+# vectron_proto(<name> PROTOS a.proto ... [GRPC] [DEPS x ...] [COLD [a.proto ...]]
+#               [FROM directory INTO subdirectory])
 #   A library of the C++ code that protoc generates from PROTOS, which are relative to this
 #   directory. GRPC also generates the services. The code is written to the build tree and compiled
 #   without Vectron's warning flags. Include paths mirror the .proto paths:
@@ -6,39 +7,48 @@
 #
 #   COLD marks the listed files, or all if none is listed, as cold code (see vectron_library). The
 #   generated services are always cold, because the server does not use them.
+#
+#   FROM takes PROTOS from another directory. Their include paths then start with INTO.
 set(VECTRON_PROTO_OUT "${CMAKE_CURRENT_BINARY_DIR}/generated")
 file(MAKE_DIRECTORY "${VECTRON_PROTO_OUT}")
 find_program(VECTRON_GRPC_PLUGIN grpc_cpp_plugin REQUIRED)
 
 function(vectron_proto name)
-  cmake_parse_arguments(ARG "GRPC" "" "PROTOS;DEPS;COLD" ${ARGN})
+  cmake_parse_arguments(ARG "GRPC" "FROM;INTO" "PROTOS;DEPS;COLD" ${ARGN})
   if("COLD" IN_LIST ARG_KEYWORDS_MISSING_VALUES)
     set(ARG_COLD ${ARG_PROTOS})
   endif()
+  set(from "${CMAKE_CURRENT_SOURCE_DIR}")
+  set(out "${VECTRON_PROTO_OUT}")
+  if(ARG_FROM)
+    set(from "${ARG_FROM}")
+    set(out "${VECTRON_PROTO_OUT}/${ARG_INTO}")
+    file(MAKE_DIRECTORY "${out}")
+  endif()
+  list(TRANSFORM ARG_PROTOS PREPEND "${from}/" OUTPUT_VARIABLE inputs)
   add_library(${name} STATIC)
   set(sources)
   foreach(proto IN LISTS ARG_PROTOS)
     string(REGEX REPLACE "\\.proto$" "" stem "${proto}")
-    set(outputs "${VECTRON_PROTO_OUT}/${stem}.pb.cc" "${VECTRON_PROTO_OUT}/${stem}.pb.h")
-    set(arguments "--cpp_out=${VECTRON_PROTO_OUT}")
+    set(outputs "${out}/${stem}.pb.cc" "${out}/${stem}.pb.h")
+    set(arguments "--cpp_out=${out}")
     set(cold)
     if(proto IN_LIST ARG_COLD)
       set(cold COLD)
     endif()
-    vectron_precompile(${name} ${cold} SOURCES "${VECTRON_PROTO_OUT}/${stem}.pb.cc")
+    vectron_precompile(${name} ${cold} SOURCES "${out}/${stem}.pb.cc")
     if(ARG_GRPC)
-      vectron_precompile(${name} COLD SOURCES "${VECTRON_PROTO_OUT}/${stem}.grpc.pb.cc")
-      list(APPEND outputs "${VECTRON_PROTO_OUT}/${stem}.grpc.pb.cc"
-           "${VECTRON_PROTO_OUT}/${stem}.grpc.pb.h")
-      list(APPEND arguments "--grpc_out=${VECTRON_PROTO_OUT}"
+      vectron_precompile(${name} COLD SOURCES "${out}/${stem}.grpc.pb.cc")
+      list(APPEND outputs "${out}/${stem}.grpc.pb.cc"
+           "${out}/${stem}.grpc.pb.h")
+      list(APPEND arguments "--grpc_out=${out}"
            "--plugin=protoc-gen-grpc=${VECTRON_GRPC_PLUGIN}")
     endif()
     add_custom_command(
       OUTPUT ${outputs}
-      COMMAND protobuf::protoc "--proto_path=${CMAKE_CURRENT_SOURCE_DIR}" ${arguments}
-              "${CMAKE_CURRENT_SOURCE_DIR}/${proto}"
+      COMMAND protobuf::protoc "--proto_path=${from}" ${arguments} "${from}/${proto}"
       # Depend on all of them, because they may import each other.
-      DEPENDS ${ARG_PROTOS} protobuf::protoc
+      DEPENDS ${inputs} protobuf::protoc
       COMMENT "protoc ${proto}"
       VERBATIM)
     list(APPEND sources ${outputs})
@@ -62,6 +72,12 @@ vectron_proto(vectron_proto_model PROTOS vectron/internal/backup.proto
                                          vectron/model/search.proto)
 # The public API.
 vectron_proto(vectron_proto_v1 GRPC PROTOS vectron/v1/vectron.proto)
+# Qdrant's gRPC API. The service files have only descriptors, which reflection serves.
+vectron_proto(vectron_proto_qdrant FROM "${VECTRON_QDRANT_PROTO_DIR}" INTO qdrant
+              PROTOS collections.proto collections_service.proto json_with_int.proto points.proto
+                     points_service.proto qdrant.proto qdrant_common.proto snapshots_service.proto
+              COLD)
+target_compile_options(vectron_proto_qdrant PRIVATE -Wno-deprecated-declarations)
 # Internal messages that nodes persist.
 vectron_proto(vectron_proto_internal PROTOS vectron/internal/placement.proto
                                             vectron/internal/shard.proto

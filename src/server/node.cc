@@ -9,6 +9,7 @@
 #include <future>
 
 #include "api/grpc/grpc_service.h"
+#include "api/qdrant_grpc/services.h"
 #include "api/rest/rest_api.h"
 #include "backup/backup_engine.h"
 #include "base/cgroup.h"
@@ -559,10 +560,17 @@ Status Node::ListenAll() {
                                  .audit = audit_log_.get(),
                                  .api_key = config_.api_key,
                                  .read_only_api_key = config_.read_only_api_key});
-  grpc_service_ = api::MakeGrpcService({.access = access_.get(),
-                                        .clock = &SystemClock(),
-                                        .limits = config_.limits,
-                                        .decode_budget = decode_budget});
+  api::rest::RestOptions rest_options;
+  const api::GrpcServiceOptions service_options{.access = access_.get(),
+                                                .clock = &SystemClock(),
+                                                .limits = config_.limits,
+                                                .decode_budget = decode_budget};
+  grpc_services_ = api::qdrant_grpc::MakeServices({.grpc = service_options,
+                                                   .default_timeout = rest_options.default_timeout,
+                                                   .backups = backups_.get()});
+  grpc_services_.push_back(api::MakeGrpcService(service_options));
+  std::vector<net::Service*> services;
+  for (const auto& service : grpc_services_) services.push_back(service.get());
   net::GrpcServerOptions grpc_options;
   grpc_options.listen = config_.grpc_listen.ToString();
   grpc_options.tls = client_tls_->context();
@@ -578,9 +586,7 @@ Status Node::ListenAll() {
           .Add({});
   grpc_options.serving = false;
   grpc_options.on_connection_refused = [&refused] { refused.Increment(); };
-  VECTRON_ASSIGN_OR_RETURN(grpc_server_,
-                           net::GrpcServer::Start(grpc_options, {grpc_service_.get()}));
-  api::rest::RestOptions rest_options;
+  VECTRON_ASSIGN_OR_RETURN(grpc_server_, net::GrpcServer::Start(grpc_options, services));
   rest_options.http.listen = config_.http_listen.ToString();
   rest_options.http.tls = client_tls_->context();
   rest_options.http.cors = api::rest::CorsPolicy(config_.cors_origins);

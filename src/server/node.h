@@ -3,6 +3,7 @@
 #include <chrono>
 #include <memory>
 #include <string>
+#include <vector>
 
 #include "auth/access_control.h"
 #include "base/budget.h"
@@ -187,7 +188,7 @@ class Node {
   prometheus::Gauge& cluster_version_gauge_;
   mutable Mutex mutex_;
   std::optional<StatusOr<std::string>> readiness_ ABSL_GUARDED_BY(mutex_);  // unset while starting
-  std::unique_ptr<net::Service> grpc_service_;
+  std::vector<std::unique_ptr<net::Service>> grpc_services_;
   std::unique_ptr<net::GrpcServer> grpc_server_;
   std::unique_ptr<api::rest::RestServer> rest_server_;
   bool stopped_ = false;

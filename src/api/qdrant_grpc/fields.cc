@@ -1,0 +1,190 @@
+#include "api/qdrant_grpc/fields.h"
+
+#include <fmt/format.h>
+#include <google/protobuf/util/time_util.h>
+
+#include <algorithm>
+#include <cmath>
+#include <optional>
+#include <utility>
+
+#include "api/rest/dialect/vector_json.h"
+#include "gateway/decode_budget.h"
+#include "model/payload/datetime.h"
+#include "model/payload/uuid.h"
+
+namespace vectron::api::qdrant_grpc {
+namespace {
+
+Status CopyStart(const pb::StartFrom& in, std::optional<OrderValue>* out) {
+  switch (in.value_case()) {
+    case pb::StartFrom::kInteger:
+      *out = in.integer();
+      break;
+    case pb::StartFrom::kFloat:
+      if (!std::isfinite(in.float_())) return InvalidArgument("start_from is not finite");
+      *out = in.float_();
+      break;
+    case pb::StartFrom::kTimestamp:
+    case pb::StartFrom::kDatetime: {
+      const std::optional<int64_t> time = ParseTimeUs(
+          in.has_datetime() ? in.datetime()
+                            : google::protobuf::util::TimeUtil::ToString(in.timestamp()));
+      if (!time.has_value()) return InvalidArgument("start_from is not a valid date");
+      *out = *time;
+      break;
+    }
+    case pb::StartFrom::VALUE_NOT_SET:
+      break;
+  }
+  return OkStatus();
+}
+
+Status UnevenMultivector() {
+  return InvalidArgument("all vectors of a multivector must have the same non-zero dimension");
+}
+
+StatusOr<NamedVector> ToMultivector(const pb::MultiDenseVector& in) {
+  if (in.vectors().empty()) return InvalidArgument("a multivector has no vectors");
+  NamedVector vector{.vector_count = static_cast<uint32_t>(in.vectors_size())};
+  for (const pb::DenseVector& each : in.vectors()) {
+    if (each.data().empty() || each.data_size() != in.vectors(0).data_size()) {
+      return UnevenMultivector();
+    }
+    vector.values.insert(vector.values.end(), each.data().begin(), each.data().end());
+  }
+  return vector;
+}
+
+StatusOr<NamedVector> Embed(const pb::Document& document, Bm25Role role) {
+  VECTRON_ASSIGN_OR_RETURN(const std::string options, ToJsonObject(document.options()));
+  VECTRON_ASSIGN_OR_RETURN(QueryVector sparse, gateway::RunDecoder([&] {
+                             return rest::EmbedText(document.text(), document.model(), options,
+                                                    role);
+                           }));
+  return NamedVector{.values = std::move(sparse.values), .indices = std::move(sparse.indices)};
+}
+
+// Converts the forms that pb::Vector and pb::VectorInput have in common.
+template <typename Message>
+StatusOr<NamedVector> ToTypedVector(const Message& in, Bm25Role role) {
+  if (in.has_dense()) return ToVector(in.dense().data(), nullptr);
+  if (in.has_sparse()) return ToVector(in.sparse().values(), &in.sparse().indices());
+  if (in.has_multi_dense()) return ToMultivector(in.multi_dense());
+  if (in.has_document()) return Embed(in.document(), role);
+  if (in.has_image() || in.has_object()) return MakeError(Reason::kUnsupported, rest::kOnlyText);
+  return InvalidArgument("a vector is missing");
+}
+
+}  // namespace
+
+StatusOr<PointId> ToPointId(const pb::PointId& id) {
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(PointId)));
+  if (id.has_num()) return PointId(id.num());
+  if (auto uuid = CanonicalUuid(id.uuid())) return PointId(*std::move(uuid));
+  return InvalidArgument(rest::kPointIdForms);
+}
+
+StatusOr<std::vector<PointId>> ToPointIds(const Repeated<pb::PointId>& ids) {
+  std::vector<PointId> out;
+  for (const pb::PointId& id : ids) {
+    VECTRON_ASSIGN_OR_RETURN(out.emplace_back(), ToPointId(id));
+  }
+  return out;
+}
+
+StatusOr<PointId> ToCursorId(const pb::PointId& id) {
+  return id.has_uuid() ? PointId::FromString(id.uuid()) : ToPointId(id);
+}
+
+Status CopyCount(std::string_view name, uint64_t value, uint32_t low, uint32_t* out) {
+  if (value < low) {
+    return InvalidArgument(fmt::format("{} is {}, but must be at least {}", name, value, low));
+  }
+  *out = static_cast<uint32_t>(std::min<uint64_t>(value, UINT32_MAX));
+  return OkStatus();
+}
+
+StatusOr<PayloadPath> ToPath(std::string_view name, const std::string& text) {
+  if (text.empty()) return InvalidArgument(fmt::format("'{}' is missing", name));
+  StatusOr<PayloadPath> path = rest::PayloadPathFromText(text);
+  if (!path.ok()) return Annotate(path.status(), name);
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedPath(*path));
+  return path;
+}
+
+StatusOr<std::vector<PayloadPath>> ToPaths(const Repeated<std::string>& texts) {
+  std::vector<PayloadPath> paths;
+  for (const std::string& text : texts) {
+    VECTRON_ASSIGN_OR_RETURN(paths.emplace_back(), rest::PayloadPathFromText(text));
+    VECTRON_RETURN_IF_ERROR(gateway::ChargeDecodedPath(paths.back()));
+  }
+  return paths;
+}
+
+StatusOr<OrderBy> ToOrderBy(const pb::OrderBy& order) {
+  if (!pb::Direction_IsValid(order.direction())) return InvalidArgument("unknown direction");
+  OrderBy out{.is_descending = order.direction() == pb::Desc};
+  VECTRON_ASSIGN_OR_RETURN(out.path, ToPath("order_by.key", order.key()));
+  VECTRON_RETURN_IF_ERROR(CopyStart(order.start_from(), &out.start_from));
+  return out;
+}
+
+Status CopySelector(const pb::WithPayloadSelector& in, rest::PayloadSelector* out) {
+  using Mode = rest::PayloadSelector::Mode;
+  if (in.has_enable()) out->mode = in.enable() ? Mode::kAll : Mode::kNone;
+  if (!in.has_include() && !in.has_exclude()) return OkStatus();
+  out->mode = in.has_include() ? Mode::kInclude : Mode::kExclude;
+  VECTRON_ASSIGN_OR_RETURN(
+      out->paths, ToPaths(in.has_include() ? in.include().fields() : in.exclude().fields()));
+  return rest::CheckSelected(*out);
+}
+
+Status CopySelector(const pb::WithVectorsSelector& in, rest::VectorSelector* out) {
+  if (in.has_enable()) out->enabled = in.enable();
+  for (const std::string& name : in.include().names()) {
+    if (!out->Add(name)) return InvalidArgument("with_vectors has too many vector names");
+  }
+  return OkStatus();
+}
+
+StatusOr<NamedVector> ToVector(const pb::Vector& vector, Bm25Role role) {
+  if (vector.vector_case() != pb::Vector::VECTOR_NOT_SET) return ToTypedVector(vector, role);
+  VECTRON_ASSIGN_OR_RETURN(
+      NamedVector flat,
+      ToVector(vector.data(), vector.has_indices() ? &vector.indices().data() : nullptr));
+  if (vector.has_indices() || !vector.has_vectors_count()) return flat;
+  flat.vector_count = vector.vectors_count();
+  if (flat.vector_count == 0 || flat.values.empty() ||
+      flat.values.size() % flat.vector_count != 0) {
+    return UnevenMultivector();
+  }
+  return flat;
+}
+
+StatusOr<NamedVector> ToVector(const pb::VectorInput& input) {
+  return ToTypedVector(input, Bm25Role::kQuery);
+}
+
+StatusOr<NamedVector> ToVector(const google::protobuf::RepeatedField<float>& values,
+                               const google::protobuf::RepeatedField<uint32_t>* indices) {
+  NamedVector vector;
+  vector.values.assign(values.data(), values.data() + values.size());
+  if (indices == nullptr) return vector;
+  if (indices->size() != values.size()) {
+    return InvalidArgument(fmt::format("a sparse vector has {} indices and {} values",
+                                       indices->size(), values.size()));
+  }
+  vector.indices.assign(indices->begin(), indices->end());
+  // NaN has no order, so it must not reach the sort.
+  if (!std::all_of(values.begin(), values.end(), [](float x) { return std::isfinite(x); })) {
+    return InvalidArgument("a sparse vector has a value that is not finite");
+  }
+  rest::SortByIndex(&vector.values, &vector.indices);
+  if (std::adjacent_find(vector.indices.begin(), vector.indices.end()) != vector.indices.end()) {
+    return InvalidArgument("the indices of a sparse vector must be unique");
+  }
+  return vector;
+}
+
+}  // namespace vectron::api::qdrant_grpc

@@ -1,0 +1,11 @@
+#pragma once
+
+#include "api/qdrant_grpc/fields.h"
+#include "gateway/query/query_tree.h"
+
+namespace vectron::api::qdrant_grpc {
+
+// Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED, and UNSUPPORTED for acosh, max and min.
+Status CopyFormula(const pb::Formula& in, gateway::FormulaQuery* out);
+
+}  // namespace vectron::api::qdrant_grpc

@@ -1,0 +1,21 @@
+#pragma once
+
+#include "api/qdrant_grpc/fields.h"
+#include "api/rest/dialect/query_json.h"
+
+// Converts queries to the same types as the REST API does, and so with the same defaults.
+
+namespace vectron::api::qdrant_grpc {
+
+StatusOr<rest::ParsedQuery> ToQuery(const pb::QueryPoints& request);
+StatusOr<rest::ParsedQuery> ToQuery(const pb::SearchPoints& request);
+StatusOr<rest::ParsedQuery> ToQuery(const pb::RecommendPoints& request);
+StatusOr<rest::ParsedQuery> ToQuery(const pb::DiscoverPoints& request);
+
+StatusOr<rest::ParsedGroups> ToGroups(const pb::QueryPointGroups& request);
+StatusOr<rest::ParsedGroups> ToGroups(const pb::SearchPointGroups& request);
+StatusOr<rest::ParsedGroups> ToGroups(const pb::RecommendPointGroups& request);
+
+StatusOr<gateway::MatrixQuery> ToMatrixQuery(const pb::SearchMatrixPoints& request);
+
+}  // namespace vectron::api::qdrant_grpc

@@ -1,0 +1,196 @@
+#include "api/qdrant_grpc/results.h"
+
+#include <absl/container/flat_hash_map.h>
+
+#include <algorithm>
+#include <optional>
+#include <string>
+#include <variant>
+
+#include "base/budget.h"
+#include "gateway/query/groups.h"
+
+namespace vectron::api::qdrant_grpc {
+namespace {
+
+void FillVector(const NamedVector& vector, pb::VectorOutput* out) {
+  const float* const begin = vector.values.data();
+  const float* const end = begin + vector.values.size();
+  if (vector.vector_count > 0) {
+    const size_t size = vector.values.size() / vector.vector_count;
+    for (const float* at = begin; at != end; at += size) {
+      out->mutable_multi_dense()->add_vectors()->mutable_data()->Add(at, at + size);
+    }
+  } else if (vector.indices.empty() && begin != end) {
+    out->mutable_dense()->mutable_data()->Add(begin, end);
+  } else {
+    // An empty vector must be sparse, because dense vectors have a non-zero dimension.
+    out->mutable_sparse()->mutable_values()->Add(begin, end);
+    out->mutable_sparse()->mutable_indices()->Add(vector.indices.begin(), vector.indices.end());
+  }
+}
+
+void FillVectors(const std::vector<NamedVector>& vectors, const rest::VectorSelector& selector,
+                 pb::VectorsOutput* out) {
+  if (vectors.size() == 1 && vectors[0].name.empty()) {
+    return FillVector(vectors[0], out->mutable_vector());
+  }
+  auto& named = *out->mutable_vectors()->mutable_vectors();
+  for (const NamedVector& vector : vectors) {
+    if (selector.Includes(vector.name)) FillVector(vector, &named[vector.name]);
+  }
+}
+
+void FillOrderValue(const OrderValue& value, pb::OrderValue* out) {
+  if (const auto* integer = std::get_if<int64_t>(&value)) return out->set_int_(*integer);
+  out->set_float_(std::visit([](auto number) { return static_cast<double>(number); }, value));
+}
+
+// Converts records with the selectors of one query. Keeps references to its arguments.
+class RecordFiller {
+ public:
+  RecordFiller(const rest::PayloadSelector& payload, const rest::VectorSelector& vectors,
+               const gateway::ReportMemory& memory)
+      : payload_(payload), vectors_(vectors), memory_(memory) {}
+
+  // `Message` is pb::RetrievedPoint or pb::ScoredPoint.
+  template <typename Message>
+  Status Fill(const Record& record, Message* out) const {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(MemoryBytes(record) * work::kParsedByte));
+    FillPointId(record.id, out->mutable_id());
+    if (vectors_.enabled) FillVectors(record.vectors, vectors_, out->mutable_vectors());
+    if (record.order_value) FillOrderValue(*record.order_value, out->mutable_order_value());
+    if (!payload_.enabled() || record.payload.empty()) return OkStatus();
+    return FillPayload(record.payload, out->mutable_payload());
+  }
+
+  Status FillAll(const std::vector<ScoredRecord>& hits, Repeated<pb::ScoredPoint>* out) const {
+    for (const ScoredRecord& hit : hits) {
+      pb::ScoredPoint* const point = out->Add();
+      point->set_score(hit.score);
+      point->set_version(hit.record.version);
+      VECTRON_RETURN_IF_ERROR(Fill(hit.record, point));
+    }
+    return OkStatus();
+  }
+
+ private:
+  Status FillPayload(const std::string& payload, ValueMap* out) const {
+    // Two bytes of JSON can become a message of this size.
+    constexpr size_t kValueBytes = 64;
+    VECTRON_ASSIGN_OR_RETURN(const std::string selected, rest::SelectPayload(payload, payload_));
+    VECTRON_ASSIGN_OR_RETURN(const size_t value_count, FillValues(selected, out));
+    return memory_ == nullptr ? OkStatus() : memory_->Add(value_count * kValueBytes);
+  }
+
+  const rest::PayloadSelector& payload_;
+  const rest::VectorSelector& vectors_;
+  const gateway::ReportMemory& memory_;
+};
+
+// Only strings and integers form groups.
+void FillGroupId(const AggregationValue& value, pb::GroupId* out) {
+  if (const auto* text = std::get_if<std::string>(&value)) {
+    out->set_string_value(*text);
+  } else if (const auto* large = std::get_if<uint64_t>(&value)) {
+    out->set_unsigned_value(*large);
+  } else if (const auto* integer = std::get_if<int64_t>(&value)) {
+    *integer < 0 ? out->set_integer_value(*integer) : out->set_unsigned_value(*integer);
+  }
+}
+
+void FillFacetValue(const AggregationValue& value, pb::FacetValue* out) {
+  if (const auto* text = std::get_if<std::string>(&value)) {
+    out->set_string_value(*text);
+  } else if (const auto* integer = std::get_if<int64_t>(&value)) {
+    out->set_integer_value(*integer);
+  } else if (const auto* boolean = std::get_if<bool>(&value)) {
+    out->set_bool_value(*boolean);
+  } else {
+    // The message has no field for an integer above INT64_MAX.
+    out->set_string_value(std::to_string(std::get<uint64_t>(value)));
+  }
+}
+
+}  // namespace
+
+void FillPointId(const PointId& id, pb::PointId* out) {
+  id.is_number() ? out->set_num(id.number()) : out->set_uuid(id.text());
+}
+
+void FillCompleted(uint64_t operation_id, pb::UpdateResult* out) {
+  out->set_operation_id(operation_id);
+  out->set_status(pb::Completed);
+}
+
+Status FillRecords(const gateway::RecordsReport& report, const rest::PayloadSelector& payload,
+                   const rest::VectorSelector& vectors, Repeated<pb::RetrievedPoint>* out) {
+  const RecordFiller filler(payload, vectors, report.memory);
+  for (const Record& record : report.records) {
+    VECTRON_RETURN_IF_ERROR(filler.Fill(record, out->Add()));
+  }
+  return OkStatus();
+}
+
+Status FillHits(const gateway::SearchReport& report, size_t index, const rest::ParsedQuery& query,
+                Repeated<pb::ScoredPoint>* out) {
+  if (index >= report.results.size()) return OkStatus();
+  return RecordFiller(query.payload, query.vectors, report.memory)
+      .FillAll(report.results[index], out);
+}
+
+Status FillGroups(const gateway::GroupsWithLookup& result, const rest::ParsedGroups& request,
+                  pb::GroupsResult* out) {
+  absl::flat_hash_map<PointId, const Record*> records;
+  for (const Record& record : result.looked_up.records) records.emplace(record.id, &record);
+  const RecordFiller filler(request.payload, request.vectors, result.report.memory);
+  for (const gateway::GroupsReport::Group& group : result.report.groups) {
+    pb::PointGroup* const message = out->add_groups();
+    FillGroupId(group.value, message->mutable_id());
+    VECTRON_RETURN_IF_ERROR(filler.FillAll(group.hits, message->mutable_hits()));
+    const std::optional<PointId> id = gateway::PointIdOf(group.value);
+    const auto found = id.has_value() ? records.find(*id) : records.end();
+    if (found == records.end()) continue;
+    const RecordFiller lookup(request.lookup->payload, request.lookup->vectors,
+                              result.looked_up.memory);
+    VECTRON_RETURN_IF_ERROR(lookup.Fill(*found->second, message->mutable_lookup()));
+  }
+  return OkStatus();
+}
+
+void FillFacets(const AggregationResult& result, pb::FacetResponse* out) {
+  for (const auto& [value, count] : result.counts) {
+    pb::FacetHit* const hit = out->add_hits();
+    FillFacetValue(value, hit->mutable_value());
+    hit->set_count(count);
+  }
+}
+
+Status FillMatrix(const gateway::Matrix& matrix, pb::SearchMatrixPairs* out) {
+  for (size_t row = 0; row < matrix.ids.size(); ++row) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(matrix.nearest[row].size() * work::kLookup));
+    for (const ScoredRecord& hit : matrix.nearest[row]) {
+      pb::SearchMatrixPair* const pair = out->add_pairs();
+      FillPointId(matrix.ids[row], pair->mutable_a());
+      FillPointId(hit.record.id, pair->mutable_b());
+      pair->set_score(hit.score);
+    }
+  }
+  return OkStatus();
+}
+
+Status FillMatrix(const gateway::Matrix& matrix, pb::SearchMatrixOffsets* out) {
+  for (size_t row = 0; row < matrix.ids.size(); ++row) {
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(matrix.nearest[row].size() * work::kLookup));
+    FillPointId(matrix.ids[row], out->add_ids());
+    for (const ScoredRecord& hit : matrix.nearest[row]) {
+      const auto column = std::lower_bound(matrix.ids.begin(), matrix.ids.end(), hit.record.id);
+      out->add_offsets_row(row);
+      out->add_offsets_col(column - matrix.ids.begin());
+      out->add_scores(hit.score);
+    }
+  }
+  return OkStatus();
+}
+
+}  // namespace vectron::api::qdrant_grpc

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <vector>
+
+#include "api/qdrant_grpc/fields.h"
+#include "api/rest/dialect/query_json.h"
+#include "gateway/gateway.h"
+#include "gateway/query/group_lookup.h"
+
+// Converts the gateway's reports to response messages. The functions that return a Status fail if
+// this thread's budget is exhausted, or the memory of the parsed payloads exceeds the report's.
+
+namespace vectron::api::qdrant_grpc {
+
+void FillPointId(const PointId& id, pb::PointId* out);
+void FillCompleted(uint64_t operation_id, pb::UpdateResult* out);
+
+Status FillRecords(const gateway::RecordsReport& report, const rest::PayloadSelector& payload,
+                   const rest::VectorSelector& vectors, Repeated<pb::RetrievedPoint>* out);
+// Converts the hits of query number `index` in `report`.
+Status FillHits(const gateway::SearchReport& report, size_t index, const rest::ParsedQuery& query,
+                Repeated<pb::ScoredPoint>* out);
+Status FillGroups(const gateway::GroupsWithLookup& result, const rest::ParsedGroups& request,
+                  pb::GroupsResult* out);
+void FillFacets(const AggregationResult& result, pb::FacetResponse* out);
+Status FillMatrix(const gateway::Matrix& matrix, pb::SearchMatrixPairs* out);
+Status FillMatrix(const gateway::Matrix& matrix, pb::SearchMatrixOffsets* out);
+
+}  // namespace vectron::api::qdrant_grpc

@@ -1,0 +1,129 @@
+#pragma once
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "api/grpc/client_service.h"
+#include "api/qdrant_grpc/fields.h"
+#include "api/qdrant_grpc/services.h"
+#include "api/rest/call_options.h"
+#include "base/thread_pool.h"
+
+namespace vectron::api::qdrant_grpc {
+
+// What the methods of all services share.
+struct Context : ServiceOptions {
+  explicit Context(const ServiceOptions& options) : ServiceOptions(options) {}
+
+  // For methods that block on a backup target.
+  const std::unique_ptr<ThreadPool> blocking_pool = std::make_unique<ThreadPool>(
+      ThreadPool::Options{.name = "grpc-backup", .thread_count = 1, .queue_count_max = 64});
+};
+
+// A handle to one call, which callbacks copy. It must not be used once the call is finished.
+template <typename Request, typename Response>
+class Rpc {
+ public:
+  using Call = net::UnaryCall<Request, Response>;
+
+  // `context` must outlive the call.
+  Rpc(Call* call, const Context* context)
+      : call_(call), context_(context), started_at_(context->grpc.clock->Now()) {}
+
+  const Request& request() const { return call_->request(); }
+  Response* response() const { return call_->response(); }
+  auth::Session* session() const { return SessionOf(call_); }
+  const Context& context() const { return *context_; }
+  bool is_cancelled() const { return call_->cancelled().load(); }
+
+  // Validates the fields that REST has as URL parameters. `wait`, `ordering` and the consistency
+  // level have no effect, because writes and reads are always at least as strong as requested.
+  StatusOr<gateway::RequestOptions> Options() const {
+    const Deadline client_deadline = call_->DeadlineBy(*context_->grpc.clock);
+    gateway::RequestOptions options{.deadline = client_deadline,
+                                    .cancelled = &call_->cancelled(),
+                                    .must_offload = !call_->may_run_inline()};
+    options.normalize_cosine = true;
+    if (client_deadline == kNoDeadline) options.deadline = started_at_ + context_->default_timeout;
+    const Request& fields = request();
+    if constexpr (requires { fields.timeout(); }) {
+      if (fields.has_timeout()) {
+        if (fields.timeout() == 0) return InvalidArgument("timeout is 0, but must be at least 1");
+        rest::SetTimeout(fields.timeout(), started_at_, &options);
+        options.deadline = std::min(options.deadline, client_deadline);
+      }
+    }
+    VECTRON_RETURN_IF_ERROR(CheckNoShardKey(fields));
+    return options;
+  }
+
+  // Sends the response if `status` is OK, and the error otherwise.
+  void Finish(const Status& status) const {
+    if constexpr (requires(Response message) { message.set_time(0); }) {
+      const std::chrono::duration<double> elapsed = context_->grpc.clock->Now() - started_at_;
+      response()->set_time(elapsed.count());
+    }
+    call_->Finish(net::ToGrpcStatus(status));
+  }
+
+  // Returns a callback that finishes the call, with the error or with the result of
+  // `fill`(const T&, Response*). `fill` is charged to the budget of the report, if it has one.
+  template <typename T, typename Fill>
+  Callback<T> Respond(Fill fill) const {
+    return [rpc = *this, fill = std::move(fill)](const StatusOr<T>& result) {
+      if (!result.ok()) return rpc.Finish(result.status());
+      rpc.Finish(RunWithBudget(BudgetOf(*result),
+                               [&]() -> Status { return fill(*result, rpc.response()); }));
+    };
+  }
+
+ private:
+  template <typename T>
+  static Budget* BudgetOf(const T& result) {
+    if constexpr (requires { result.memory; }) {
+      return result.memory == nullptr ? nullptr : result.memory->budget();
+    } else if constexpr (requires { result.report; }) {
+      return BudgetOf(result.report);
+    } else {
+      return nullptr;
+    }
+  }
+
+  Call* call_;
+  const Context* context_;
+  TimePoint started_at_;
+};
+
+// One of Qdrant's services. Thread-safe once all methods are added.
+class QdrantService final : public ClientService {
+ public:
+  QdrantService(std::string name, std::shared_ptr<const Context> context)
+      : ClientService(std::move(name), context->grpc), context_(std::move(context)) {}
+
+  // `handler` either returns an error, which finishes the call, or arranges for it to be finished.
+  template <typename Request, typename Response>
+  void Add(std::string_view name,
+           Status (*handler)(Rpc<Request, Response>, const gateway::RequestOptions&)) {
+    AddClientMethod<Request, Response>(
+        name, [this, handler](net::UnaryCall<Request, Response>* call) {
+          const Rpc<Request, Response> rpc(call, context_.get());
+          const StatusOr<gateway::RequestOptions> options = rpc.Options();
+          const Status status = options.ok() ? handler(rpc, *options) : options.status();
+          if (!status.ok()) rpc.Finish(status);
+        });
+  }
+
+ private:
+  const std::shared_ptr<const Context> context_;
+};
+
+// Each function registers the methods of one service.
+void AddPointMethods(QdrantService* service);
+void AddCollectionMethods(QdrantService* service);
+void AddSnapshotMethods(QdrantService* service);
+
+}  // namespace vectron::api::qdrant_grpc

@@ -1,0 +1,123 @@
+#include <google/protobuf/util/time_util.h>
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "api/qdrant_grpc/rpc.h"
+#include "backup/snapshots.h"
+#include "qdrant/snapshots_service.pb.h"
+
+// The service qdrant.Snapshots. Like the REST routes, it requires manage access to the cluster,
+// because a backup target holds the data of any collection.
+
+namespace vectron::api::qdrant_grpc {
+namespace {
+
+void FillSnapshot(const backup::SnapshotInfo& info, pb::SnapshotDescription* out) {
+  out->set_name(info.name);
+  out->set_size(static_cast<int64_t>(info.size_bytes));
+  *out->mutable_creation_time() =
+      google::protobuf::util::TimeUtil::SecondsToTimestamp(info.created_at_ms / 1000);
+}
+
+// Runs `task` on a thread that may block on the backup target. The task must finish the call,
+// unless it returns an error.
+template <typename AnyRpc>
+void RunBlocking(AnyRpc rpc, std::function<Status()> task) {
+  const bool is_queued = rpc.context().blocking_pool->TrySubmit([rpc, task = std::move(task)] {
+    const Status status =
+        rpc.is_cancelled() ? MakeError(Reason::kCancelled, "the call was cancelled") : task();
+    if (!status.ok()) rpc.Finish(status);
+  });
+  if (!is_queued)
+    rpc.Finish(MakeError(Reason::kOverloaded, "too many backup requests are waiting"));
+}
+
+// Like RunBlocking, with the request's collection. An alias is resolved. An unknown name is passed
+// on as it is, because snapshots outlive their collection.
+template <typename AnyRpc>
+Status RunForCollection(AnyRpc rpc, Deadline deadline,
+                        std::function<Status(const std::string& collection)> task) {
+  VECTRON_RETURN_IF_ERROR(rpc.session()->RequireGlobal(Access::kManage));
+  rpc.session()->FindCollection(
+      rpc.request().collection_name(), {.deadline = deadline},
+      [rpc, task = std::move(task)](const StatusOr<cluster::CollectionInfo>& info) {
+        if (!info.ok() && ReasonOf(info.status()) != Reason::kCollectionNotFound) {
+          return rpc.Finish(info.status());
+        }
+        const std::string name = info.ok() ? info->config.name : rpc.request().collection_name();
+        RunBlocking(rpc, [task, name] { return task(name); });
+      });
+  return OkStatus();
+}
+
+// Queues a job with `start`(callback) and audits it. Calls `on_success`(JobInfo) if the job
+// succeeds, and otherwise finishes the call or returns the error.
+template <typename AnyRpc, typename Start, typename OnSuccess>
+Status RunJob(AnyRpc rpc, const Start& start, OnSuccess on_success) {
+  // The job may finish the call, and so release the session, before `start` returns.
+  const std::shared_ptr<auth::Session> session = rpc.session()->shared_from_this();
+  const StatusOr<backup::JobInfo> job =
+      start([rpc, on_success](const StatusOr<backup::JobInfo>& ended) {
+        const Status status = ended.ok() ? ended->error : ended.status();
+        status.ok() ? on_success(*ended) : rpc.Finish(status);
+      });
+  session->RecordChange(backup::DescribeQueuedJob(job), job.status());
+  return job.status();
+}
+
+Status CreateSnapshot(Rpc<pb::CreateSnapshotRequest, pb::CreateSnapshotResponse> rpc,
+                      const gateway::RequestOptions& /*options*/) {
+  VECTRON_RETURN_IF_ERROR(rpc.session()->RequireGlobal(Access::kManage));
+  backup::BackupService* const backups = rpc.context().backups;
+  const auto start = [&](Callback<backup::JobInfo> done) {
+    return backup::CreateSnapshot(backups, rpc.request().collection_name(),
+                                  *rpc.context().grpc.clock, std::move(done));
+  };
+  return RunJob(rpc, start, [rpc, backups](const backup::JobInfo& job) {
+    RunBlocking(rpc, [rpc, backups, ref = job.backup]() -> Status {
+      VECTRON_ASSIGN_OR_RETURN(const auto info, backup::DescribeSnapshot(backups, ref));
+      FillSnapshot(info, rpc.response()->mutable_snapshot_description());
+      rpc.Finish(OkStatus());
+      return OkStatus();
+    });
+  });
+}
+
+Status ListSnapshots(Rpc<pb::ListSnapshotsRequest, pb::ListSnapshotsResponse> rpc,
+                     const gateway::RequestOptions& options) {
+  return RunForCollection(rpc, options.deadline, [rpc](const std::string& collection) -> Status {
+    VECTRON_ASSIGN_OR_RETURN(const auto infos,
+                             backup::ListSnapshots(rpc.context().backups, collection));
+    for (const backup::SnapshotInfo& info : infos) {
+      FillSnapshot(info, rpc.response()->add_snapshot_descriptions());
+    }
+    rpc.Finish(OkStatus());
+    return OkStatus();
+  });
+}
+
+Status DeleteSnapshot(Rpc<pb::DeleteSnapshotRequest, pb::DeleteSnapshotResponse> rpc,
+                      const gateway::RequestOptions& options) {
+  return RunForCollection(rpc, options.deadline, [rpc](const std::string& collection) -> Status {
+    backup::BackupService* const backups = rpc.context().backups;
+    const std::string& name = rpc.request().snapshot_name();
+    VECTRON_RETURN_IF_ERROR(backup::CheckSnapshotOf(backups, name, collection));
+    const auto start = [&](Callback<backup::JobInfo> done) {
+      return backups->Delete(backup::SnapshotRef(name), std::move(done));
+    };
+    return RunJob(rpc, start, [rpc](const backup::JobInfo& /*job*/) { rpc.Finish(OkStatus()); });
+  });
+}
+
+}  // namespace
+
+void AddSnapshotMethods(QdrantService* service) {
+  service->Add("Create", CreateSnapshot);
+  service->Add("List", ListSnapshots);
+  service->Add("Delete", DeleteSnapshot);
+}
+
+}  // namespace vectron::api::qdrant_grpc

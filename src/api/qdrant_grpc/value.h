@@ -1,0 +1,29 @@
+#pragma once
+
+#include <cstddef>
+#include <string>
+#include <string_view>
+
+#include "base/error.h"
+#include "model/payload/json_writer.h"
+#include "qdrant/json_with_int.pb.h"
+
+// Conversions between Qdrant's Value messages and JSON text, in which payloads are stored.
+
+namespace vectron::api::qdrant_grpc {
+
+namespace pb = ::qdrant;
+
+using ValueMap = google::protobuf::Map<std::string, pb::Value>;
+
+// A double is written with a fraction or an exponent, so that it is read back as a double. Errors:
+// INVALID_ARGUMENT for NaN and infinity, and those of ChargeDecoded.
+Status WriteValue(const pb::Value& value, JsonWriter* json);
+Status WriteValues(const ValueMap& members, JsonWriter* json);
+StatusOr<std::string> ToJsonObject(const ValueMap& members);
+
+// Parses a JSON object and returns the number of values in it, at all depths. An integer that does
+// not fit in int64 becomes a double. Of duplicate keys, the last one wins.
+StatusOr<size_t> FillValues(std::string_view object, ValueMap* out);
+
+}  // namespace vectron::api::qdrant_grpc

@@ -1,0 +1,26 @@
+#pragma once
+
+#include <vector>
+
+#include "api/qdrant_grpc/fields.h"
+#include "gateway/batch_write.h"
+#include "model/limits.h"
+
+// Converts write requests. The gateway checks everything that depends on the collection's settings.
+
+namespace vectron::api::qdrant_grpc {
+
+StatusOr<gateway::WriteRequest> ToWrite(const pb::UpsertPoints& request);
+StatusOr<gateway::WriteRequest> ToWrite(const pb::DeletePoints& request);
+StatusOr<gateway::WriteRequest> ToWrite(const pb::UpdatePointVectors& request);
+StatusOr<gateway::WriteRequest> ToWrite(const pb::DeletePointVectors& request);
+StatusOr<gateway::WriteRequest> ToWrite(const pb::SetPayloadPoints& request);
+StatusOr<gateway::WriteRequest> ToWrite(const pb::DeletePayloadPoints& request);
+StatusOr<gateway::WriteRequest> ToWrite(const pb::ClearPayloadPoints& request);
+// OverwritePayload has the same request message as SetPayload.
+StatusOr<gateway::WriteRequest> ToOverwrite(const pb::SetPayloadPoints& request);
+
+StatusOr<std::vector<gateway::WriteRequest>> ToWrites(const pb::UpdateBatchPoints& request,
+                                                      const Limits& limits);
+
+}  // namespace vectron::api::qdrant_grpc
