@@ -63,6 +63,12 @@ test-s3: $(if $(VECTRON_BINARY),,build) $(MINIO) ## test backups against MinIO, 
 	@scripts/test-environment $(VENV)
 	@VECTRON_MINIO=$(abspath $(MINIO)) $(VENV)/bin/python -m pytest tests/backup/test_s3.py tests/security/test_drill.py
 
+.PHONY: test-clients
+test-clients: $(if $(VECTRON_BINARY),,build) ## test Qdrant's Go and Java clients; needs Go 1.24, Java 17 and Maven
+	@scripts/install-deps example
+	@scripts/test-environment $(VENV)
+	@$(VENV)/bin/python -m pytest tests/clients/compiled
+
 lint: ## check C++ formatting and layering, run clang-tidy and thread-safety analysis, and compile the benchmarks
 	@scripts/install-deps build test lint
 	@cmake --preset debug $(QUIET)

@@ -1,24 +1,32 @@
-"""Tests the unmodified qdrant-client package from PyPI over REST."""
+"""Tests the unmodified qdrant-client package from PyPI, over REST and over gRPC."""
 
 import math
 import uuid
 import warnings
 
+import grpc
 import numpy as np
 import pytest
+from grpc_status import rpc_status
 from qdrant_client import QdrantClient, models
+from qdrant_client import grpc as messages
 from qdrant_client.http.exceptions import UnexpectedResponse
 
 DIMENSION = 8
 COUNT = 500
 
 
-@pytest.fixture(scope="module")
-def client(shared_server):
+@pytest.fixture(scope="module", params=["rest", "grpc"])
+def client(shared_server, request):
     # The client warns about a server whose version it does not know.
     with warnings.catch_warnings():
         warnings.simplefilter("error")
-        opened = QdrantClient(url=shared_server.http_url, timeout=60)
+        opened = QdrantClient(
+            url=shared_server.http_url,
+            grpc_port=shared_server.grpc_port,
+            prefer_grpc=request.param == "grpc",
+            timeout=60,
+        )
     yield opened
     opened.close()
 
@@ -86,14 +94,10 @@ def test_collections(client, make_collection):
     assert info.config.hnsw_config.m == 24
     assert info.config.hnsw_config.ef_construct == 128
     assert info.config.quantization_config.scalar.type == models.ScalarType.INT8
-    with pytest.raises(UnexpectedResponse) as exists:
-        client.create_collection(name, vectors_config=params)
-    assert exists.value.status_code == 409
+    assert expect_error(client.create_collection, name, vectors_config=params)[0] == 409
     assert client.delete_collection(name)
     assert not client.delete_collection(name)
-    with pytest.raises(UnexpectedResponse) as gone:
-        client.get_collection(name)
-    assert gone.value.status_code == 404
+    assert expect_error(client.get_collection, name)[0] == 404
 
 
 @pytest.mark.parametrize("name", ["my docs", "a+b", "käse", "東京", "50% ?#&=;:@[x]", ".hidden"])
@@ -106,9 +110,8 @@ def test_names_may_contain_special_characters(client, name):
         client.upsert(name, points=[models.PointStruct(id=1, vector={name: [1, 2]})])
         (hit,) = client.query_points(name, query=[1, 1], using=name, with_vectors=[name]).points
         assert hit.vector == {name: [1, 2]}
-        with pytest.raises(UnexpectedResponse) as exists:
-            client.create_collection(name, vectors_config={name: params})
-        assert "already exists" in str(exists.value)  # LlamaIndex matches this text
+        _, text = expect_error(client.create_collection, name, vectors_config={name: params})
+        assert "already exists" in text  # LlamaIndex matches this text
     finally:
         assert client.delete_collection(name)
 
@@ -141,8 +144,7 @@ def test_alias_can_be_switched(client, make_collection):
     assert [alias.alias_name for alias in client.get_collection_aliases(new).aliases] == ["live"]
     assert client.get_collection_aliases(old).aliases == []
     client.delete_collection(new)
-    with pytest.raises(UnexpectedResponse, match="COLLECTION_NOT_FOUND"):
-        found()
+    assert "COLLECTION_NOT_FOUND" in expect_error(found)[1]
 
 
 def test_payload_indexes_are_listed_in_the_schema(client, filled):
@@ -226,8 +228,14 @@ def test_filters(client, make_collection):
     client.delete(name, points_selector=models.Filter(must=[tenant]))
     assert found(models.Filter(must=[small])) == [2, 4, 6]
     assert client.count(name).count == 50
-    code, text = expect_error(client.count, name, models.Filter(must=[field("size")]))
-    assert code == 422 and "filter.must[0]: At least one field condition" in text
+    is_grpc = client.init_options["prefer_grpc"]
+    # The client refuses to convert this model to gRPC.
+    incomplete = models.Filter(must=[field("size")])
+    if is_grpc:
+        incomplete = messages.Filter(must=[{"field": {"key": "size"}}])
+    code, text = expect_error(client.count, name, incomplete)
+    assert code == (400 if is_grpc else 422)
+    assert "filter.must[0]: At least one field condition" in text
 
 
 def test_text_matching_follows_the_index_settings(client, make_collection):
@@ -386,9 +394,10 @@ def test_cosine_scores_are_similarities(client, make_collection):
     hits = client.query_points(name, query=[0.0, 1.0], with_vectors=True).points
     assert [hit.id for hit in hits] == [2, 1]
     assert [hit.score for hit in hits] == pytest.approx([1.0, 0.8], abs=1e-6)
-    assert [hit.vector for hit in hits] == [[0.0, 1.0], [0.6, 0.8]]
-    assert client.retrieve(name, [1], with_vectors=True)[0].vector == [0.6, 0.8]
-    assert client.scroll(name, with_vectors=True)[0][0].vector == [0.6, 0.8]
+    hits += client.retrieve(name, [1], with_vectors=True)
+    hits += client.scroll(name, with_vectors=True)[0][:1]
+    expected = [[0.0, 1.0], [0.6, 0.8], [0.6, 0.8], [0.6, 0.8]]
+    assert np.array_equal(np.float32([hit.vector for hit in hits]), np.float32(expected))
 
 
 def test_named_vectors(client, make_collection):
@@ -451,10 +460,8 @@ def test_payloads(client, filled):
     assert payload(0) == {"colour": {"blue": 1}}
     client.clear_payload(filled, points_selector=[0])
     assert payload(0) == {}
-    with pytest.raises(UnexpectedResponse) as missing:
-        client.set_payload(filled, payload={"a": 1}, points=[2, 999_999])
-    assert missing.value.status_code == 404
-    assert "999999" in str(missing.value)
+    code, text = expect_error(client.set_payload, filled, payload={"a": 1}, points=[2, 999_999])
+    assert code == 404 and "999999" in text
     assert payload(2) == {"row": 2, "even": True}
 
 
@@ -526,10 +533,19 @@ def test_request_defaults(client, filled, rows):
 
 
 def expect_error(call, *args, **kwargs):
-    """Returns the (status code, body) of a call that must fail."""
-    with pytest.raises(UnexpectedResponse) as error:
+    """Returns the (HTTP status, body) of a call that must fail, or their gRPC equivalents."""
+    with pytest.raises((UnexpectedResponse, grpc.RpcError)) as error:
         call(*args, **kwargs)
-    return error.value.status_code, error.value.content.decode()
+    if isinstance(error.value, UnexpectedResponse):
+        return error.value.status_code, error.value.content.decode()
+    statuses = {
+        "INVALID_ARGUMENT": 400,
+        "UNIMPLEMENTED": 400,
+        "NOT_FOUND": 404,
+        "ALREADY_EXISTS": 409,
+    }
+    details = [detail.value for detail in rpc_status.from_call(error.value).details]
+    return statuses[error.value.code().name], f"{error.value.details()} {details}"
 
 
 def test_unsupported_features_are_named_in_the_error(client, filled, make_collection):
@@ -540,7 +556,9 @@ def test_unsupported_features_are_named_in_the_error(client, filled, make_collec
     )
     assert code == 400 and "sharding_method" in text
     code, text = expect_error(client.create_full_snapshot)
-    assert code == 400 and "/snapshots is not supported" in text
+    is_grpc = client.init_options["prefer_grpc"]
+    assert code == 400
+    assert ("Snapshots/CreateFull" if is_grpc else "/snapshots is not supported") in text
 
 
 def test_errors_describe_the_problem(client, filled):

@@ -1,6 +1,7 @@
 """Tries every REST operation and gRPC method with every role.
 
-The operations come from openapi.json and vectron.proto. One without a rule below fails the test.
+The operations come from openapi.json, vectron.proto and Qdrant's service definitions. One without a
+rule below fails the test.
 """
 
 import json
@@ -8,7 +9,8 @@ import json
 import grpc
 import pytest
 from access import API_KEY, READ_ONLY_KEY, Caller, jwt, scoped_jwt
-from google.protobuf import json_format
+from google.protobuf import json_format, message_factory
+from qdrant_client.grpc import qdrant_pb2
 
 from vectron_tools import ROOT
 
@@ -159,8 +161,77 @@ GRPC_RULES = {
     "RevokeApiKey": (MANAGE_CLUSTER, {"name": "example"}),
 }
 
+NAMED = {"collection_name": "shoes"}
+SELECTED = {"points": {"ids": [{"num": 1}]}}
+CHANGED = NAMED | {"points_selector": SELECTED}
+VECTORS = NAMED | {"points": [{"id": {"num": 1}, "vectors": {"vector": {"data": VECTOR}}}]}
+SEARCH = NAMED | {"vector": VECTOR, "limit": 3}
+RECOMMEND = NAMED | {"positive_vectors": [{"data": VECTOR}], "limit": 3}
+DISCOVER = NAMED | {"target": {"single": {"vector": {"data": VECTOR}}}, "limit": 3}
+GROUPED = {"group_by": "color", "group_size": 1}
+FIELD = NAMED | {"field_name": "color"}
+QDRANT_CONFIG = {"vectors_config": {"params": {"size": 4, "distance": "Euclid"}}}
+
+QDRANT_RULES = {
+    "Qdrant/HealthCheck": (AUTHENTICATED, {}),
+    "Points/Upsert": (WRITE, VECTORS),
+    "Points/UpdateVectors": (WRITE, VECTORS),
+    "Points/Delete": (WRITE, NAMED | {"points": SELECTED}),
+    "Points/ClearPayload": (WRITE, NAMED | {"points": SELECTED}),
+    "Points/DeleteVectors": (WRITE, CHANGED | {"vectors": {"names": ["words"]}}),
+    "Points/SetPayload": (WRITE, CHANGED),
+    "Points/OverwritePayload": (WRITE, CHANGED),
+    "Points/DeletePayload": (WRITE, CHANGED | {"keys": ["a"]}),
+    "Points/UpdateBatch": (
+        WRITE,
+        NAMED | {"operations": [{"clear_payload": {"points": SELECTED}}]},
+    ),
+    "Points/CreateFieldIndex": (INDEX, FIELD | {"field_type": "FieldTypeKeyword"}),
+    "Points/DeleteFieldIndex": (INDEX, FIELD),
+    "Points/Get": (READ, NAMED | SELECTED["points"]),
+    "Points/Scroll": (READ, NAMED),
+    "Points/Count": (READ, NAMED),
+    "Points/Facet": (READ, NAMED | {"key": "color"}),
+    "Points/Query": (READ, NAMED),
+    "Points/QueryBatch": (READ, NAMED | {"query_points": [NAMED]}),
+    "Points/QueryGroups": (READ, NAMED | GROUPED),
+    "Points/Search": (READ, SEARCH),
+    "Points/SearchBatch": (READ, NAMED | {"search_points": [SEARCH]}),
+    "Points/SearchGroups": (READ, SEARCH | GROUPED),
+    "Points/Recommend": (READ, RECOMMEND),
+    "Points/RecommendBatch": (READ, NAMED | {"recommend_points": [RECOMMEND]}),
+    "Points/RecommendGroups": (READ, RECOMMEND | GROUPED),
+    "Points/Discover": (READ, DISCOVER),
+    "Points/DiscoverBatch": (READ, NAMED | {"discover_points": [DISCOVER]}),
+    "Points/SearchMatrixPairs": (READ, NAMED),
+    "Points/SearchMatrixOffsets": (READ, NAMED),
+    "Collections/Create": (MANAGE, NAMED | QDRANT_CONFIG),
+    "Collections/Update": (MANAGE, NAMED | {"metadata": {"a": {"integer_value": 1}}}),
+    "Collections/Delete": (MANAGE, NAMED),
+    "Collections/Get": (READ, NAMED),
+    "Collections/CollectionExists": (READ, NAMED),
+    "Collections/CollectionClusterInfo": (READ_CLUSTER, NAMED),
+    "Collections/List": (AUTHENTICATED, {}),
+    "Collections/ListAliases": (AUTHENTICATED, {}),
+    "Collections/ListCollectionAliases": (READ, NAMED),
+    "Collections/UpdateAliases": (
+        MANAGE_CLUSTER,
+        {"actions": [{"delete_alias": {"alias_name": "missing"}}]},
+    ),
+    "Snapshots/Create": (MANAGE_CLUSTER, NAMED),
+    "Snapshots/List": (MANAGE_CLUSTER, NAMED),
+    "Snapshots/Delete": (MANAGE_CLUSTER, NAMED | {"snapshot_name": "missing"}),
+}
+QDRANT_METHODS = {
+    f"{service.name}/{method.name}": method
+    for file in (qdrant_pb2.DESCRIPTOR, *qdrant_pb2.DESCRIPTOR.dependencies)
+    for service in file.services_by_name.values()
+    for method in service.methods
+}
+
 # These find the collection in a listing, which hides it from a stranger.
 NOT_FOUND_FOR_STRANGERS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
+NOT_FOUND_FOR_STRANGERS |= {"Collections/ListCollectionAliases", "Collections/Update"}
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text())
 OPERATIONS = {
@@ -260,6 +331,36 @@ def test_grpc(secured_server, manager, credentials, grpc_api, name):
         except grpc.RpcError as error:
             return (GRPC_DENIALS | {"NOT_FOUND": 404, "INTERNAL": 500}).get(error.code().name, 400)
         return GRPC_DENIALS.get(response.error.reason, 200) if hasattr(response, "error") else 200
+
+    with grpc.insecure_channel(secured_server.grpc_address) as channel:
+        check_roles(name, allowed, manager, credentials, attempt)
+
+
+def call_qdrant(channel, name, request, key):
+    """Returns the name of the status code."""
+    metadata = [] if key is None else [("api-key", key)]
+    try:
+        channel.unary_unary(f"/qdrant.{name}")(request, metadata=metadata, timeout=60)
+    except grpc.RpcError as error:
+        return error.code().name
+    return "OK"
+
+
+def test_every_implemented_qdrant_method_has_a_rule(secured_server):
+    with grpc.insecure_channel(secured_server.grpc_address) as channel:
+        codes = {name: call_qdrant(channel, name, b"", None) for name in QDRANT_METHODS}
+    assert {name for name, code in codes.items() if code != "UNIMPLEMENTED"} == QDRANT_RULES.keys()
+
+
+@pytest.mark.parametrize("name", sorted(QDRANT_RULES))
+def test_qdrant_grpc(secured_server, manager, credentials, name):
+    allowed, fields = QDRANT_RULES[name]
+    message = message_factory.GetMessageClass(QDRANT_METHODS[name].input_type)()
+    request = json_format.ParseDict(fields, message).SerializeToString()
+
+    def attempt(key):
+        code = call_qdrant(channel, name, request, key)
+        return (GRPC_DENIALS | {"OK": 200, "NOT_FOUND": 404, "INTERNAL": 500}).get(code, 400)
 
     with grpc.insecure_channel(secured_server.grpc_address) as channel:
         check_roles(name, allowed, manager, credentials, attempt)
