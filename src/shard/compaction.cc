@@ -163,7 +163,7 @@ Status Compaction::Commit() {
 
 bool Compaction::DoIndexWork(size_t count_max) {
   const auto guard = states_.Enter();
-  return states_.Current().index->DoWork(count_max);
+  return states_.Current().DoIndexWork(count_max);
 }
 
 Status Compaction::CheckActive() const {

@@ -714,10 +714,7 @@ StatusOr<StateHash> Shard::Verify(LogIndex mark,
 
 bool Shard::DoIndexWork(size_t count_max) {
   const auto guard = states_.Enter();
-  const ShardState& state = states_.Current();
-  if (!state.index->DoWork(count_max)) return false;
-  state.restart_reservation.Observe(state.index->MemoryBytes());
-  return true;
+  return states_.Current().DoIndexWork(count_max);
 }
 
 void Shard::Tick() {

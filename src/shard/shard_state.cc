@@ -53,6 +53,13 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   return state;
 }
 
+bool ShardState::DoIndexWork(size_t count_max) const {
+  const bool made_progress = index->DoWork(count_max);
+  // Even a call that reports no progress may have freed deleted vectors or replaced codes.
+  restart_reservation.Observe(index->MemoryBytes());
+  return made_progress;
+}
+
 ShardState::~ShardState() {
   columns.reset();  // holds snapshots of the store
   index.reset();

@@ -76,6 +76,8 @@ struct ShardState {
   bool serveable() const { return applied() >= serveable_from && !is_blank(); }
   // A blank state has no description yet and cannot hold points.
   bool is_blank() const { return store->description() == nullptr; }
+  // See Shard::DoIndexWork. Keeps `restart_reservation` up to date.
+  bool DoIndexWork(size_t count_max) const;
   // Returns the first corruption detected, or OK. The OK case is cheap.
   Status CorruptionStatus() const;
   // Records the first corruption in memory and on disk, and logs it. Thread-safe.
