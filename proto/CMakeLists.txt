@@ -66,8 +66,7 @@ endfunction()
 # The google.rpc error model, sent in the grpc-status-details-bin trailer.
 vectron_proto(vectron_proto_status PROTOS google/rpc/error_details.proto COLD)
 # The parts of a request that all layers share.
-vectron_proto(vectron_proto_model PROTOS vectron/internal/backup.proto
-                                            vectron/internal/payload_index.proto
+vectron_proto(vectron_proto_model PROTOS vectron/internal/payload_index.proto
                                          vectron/model/filter.proto
                                          vectron/model/search.proto)
 # The public API.
@@ -79,7 +78,8 @@ vectron_proto(vectron_proto_qdrant FROM "${VECTRON_QDRANT_PROTO_DIR}" INTO qdran
               COLD)
 target_compile_options(vectron_proto_qdrant PRIVATE -Wno-deprecated-declarations)
 # Internal messages that nodes persist.
-vectron_proto(vectron_proto_internal PROTOS vectron/internal/placement.proto
+vectron_proto(vectron_proto_internal PROTOS vectron/internal/backup.proto
+                                            vectron/internal/placement.proto
                                             vectron/internal/shard.proto
               DEPS vectron_proto_model
               COLD vectron/internal/backup.proto vectron/internal/placement.proto)
