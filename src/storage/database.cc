@@ -493,6 +493,9 @@ Status Database::Flush() {
 }
 
 Status Database::FlushFamilies() {
+  // RocksDB 7.8 queues a flush even after an error. If that flush writes its files between two
+  // recovery attempts, its memtables are neither installed nor released, and recovery never ends.
+  VECTRON_RETURN_IF_ERROR(listener_->error());
   rocksdb::FlushOptions options;
   options.wait = true;
   options.allow_write_stall = true;
@@ -548,6 +551,7 @@ Status Database::CompactRange(Family family, std::string_view begin, std::string
 }
 
 Status Database::Purge(Family family, std::atomic<bool>* cancelled) {
+  VECTRON_RETURN_IF_ERROR(listener_->error());  // A compaction flushes first. See FlushFamilies.
   rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   return handle == nullptr ? OkStatus() : PurgeFamily(db_.get(), handle, cancelled);
 }

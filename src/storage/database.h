@@ -263,7 +263,7 @@ class Database {
   // Returns the live table and blob files, oldest first.
   StatusOr<std::vector<StoredFile>> ListFiles() const;
 
-  // Flushes all memtables to disk and waits for completion.
+  // Flushes all memtables to disk and waits for completion. Returns BackgroundError(), if any.
   Status Flush();
   // Returns the number of completed flushes. When it increases, reads with
   // ReadOptions::durable_only may return newer data.

@@ -350,6 +350,29 @@ TEST_F(DatabaseTest, FullDiskRejectsWritesButServesReadsAndResumes) {
   EXPECT_EQ(Read(*db, kRecords, "after"), "3");
 }
 
+TEST_F(DatabaseTest, FlushesRequestedAfterAFailureDoNotBlockRecovery) {
+  auto db = Open(Durability::kFlush);
+  ASSERT_TRUE(Put(*db, kRecords, "before", "1").ok());
+  disk_.SetFull(true);
+  // RocksDB pauses for a second after a failed flush, so this allows a second one to fail.
+  for (int i = 0; i < 15; ++i) {
+    ASSERT_EQ(ReasonOf(db->Flush()), Reason::kDiskFull);
+    Wait(100ms);
+  }
+  disk_.SetFull(false);
+  std::atomic<bool> cancelled{false};
+  db->Purge(kRecords, &cancelled).IgnoreError();
+
+  Status flushed;
+  for (int i = 0; i < 2000 && !(flushed = db->Flush()).ok(); ++i) {
+    db->Resume().IgnoreError();
+    Wait(10ms);
+  }
+  ASSERT_TRUE(flushed.ok()) << flushed;
+  EXPECT_EQ(Read(*db, kRecords, "before", {.durable_only = true}), "1");
+  EXPECT_TRUE(Put(*db, kRecords, "after", "2").ok());
+}
+
 TEST_F(DatabaseTest, PurgeReclaimsBlobGarbage) {
   auto db = Open(Durability::kFlush);
   const auto write_all = [&](char fill) {
