@@ -36,6 +36,12 @@ void FailureDetector::OnPartialMessage(NodeId peer) {
   if (it != peers_.end()) it->second.saw_congestion = true;
 }
 
+void FailureDetector::ExpectCongestion(NodeId peer) {
+  MutexLock lock(mutex_);
+  const auto it = peers_.find(peer);
+  if (it != peers_.end()) it->second.congested_ticks = CongestedTicks();
+}
+
 bool FailureDetector::IsCongested(NodeId peer) const {
   MutexLock lock(mutex_);
   const auto it = peers_.find(peer);

@@ -21,8 +21,8 @@ namespace vectron::consensus {
 //
 // A link is congested for a few seconds after it carried part of a large message, or after a
 // message arrived late. Queueing and TCP retransmissions can silence such a link for longer than an
-// election timeout, so all timeouts that concern the peer are kCongestionFactor times longer. Only
-// the receiver can observe congestion, so it tells the sender.
+// election timeout, so all timeouts that concern the peer are kCongestionFactor times longer. The
+// host that observes or expects congestion tells its peer.
 //
 // Thread-safe. Time is counted in ticks, so a process that was paused handles its backlog of
 // messages before it suspects any peer.
@@ -31,7 +31,7 @@ class FailureDetector {
   // Probe messages exchanged between hosts.
   static constexpr std::string_view kPing = "?";
   static constexpr std::string_view kPong = "!";
-  // Tells the peer that the link from it is congested.
+  // Tells the peer that the link between the two hosts is congested.
   static constexpr std::string_view kCongested = "c";
   static constexpr int kCongestionFactor = 4;
 
@@ -59,6 +59,8 @@ class FailureDetector {
   bool OnMessageReceived(NodeId peer);
   // Part of a large message arrived.
   void OnPartialMessage(NodeId peer);
+  // This host is about to send `peer` a large message. The caller sends kCongested.
+  void ExpectCongestion(NodeId peer);
   // Returns true if the link to or from `peer` is congested, and the peer is still reachable.
   bool IsCongested(NodeId peer) const;
   // Marks `peer` unreachable because its connection broke. Returns false if it already was.

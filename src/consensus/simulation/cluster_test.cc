@@ -125,6 +125,25 @@ TEST_F(ClusterTest, CongestedLeaderSurvivesAPauseButNotAPartition) {
   }
 }
 
+// A leader is silent while it encodes a large proposal. This network delivers no fragments, so only
+// the leader's announcement can extend the timeouts.
+TEST_F(ClusterTest, LeaderSurvivesAPauseAfterALargeProposal) {
+  SimCluster cluster(Nodes(3));
+  ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
+  cluster.Run(milliseconds(100));
+  const int leader = cluster.LeaderOf(kGroup);
+  const NodeId leader_node(static_cast<uint64_t>(leader));
+  const Term term = cluster.host(leader).GetStatus(kGroup)->term;
+  ASSERT_TRUE(cluster.Write(kGroup, std::string(1 << 20, 'x')).has_value());
+  cluster.Run(milliseconds(10));
+  cluster.network().Isolate(leader_node, true);
+  cluster.Run(milliseconds(700));
+  cluster.network().Isolate(leader_node, false);
+  ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
+  cluster.Run(milliseconds(100));
+  EXPECT_EQ(cluster.host(leader).GetStatus(kGroup)->term, term);
+}
+
 TEST_F(ClusterTest, RestartedGroupIgnoresTheReadIndexOfAnEarlierRequest) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
