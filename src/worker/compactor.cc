@@ -8,6 +8,7 @@
 
 #include "base/logging.h"
 #include "base/responder.h"
+#include "base/thread.h"
 #include "shard/compaction.h"
 
 namespace vectron::worker {
@@ -60,8 +61,7 @@ Compactor::Compactor(const Environment& environment, Duration delay_max)
                         .Register(*environment.metrics)
                         .Add({})),
       log_clean_at_(environment.clock->Now()),
-      thread_(
-          {.name = "compactor", .queue_count_max = 64, .priority = ThreadPriority::kBackground}) {}
+      thread_({.name = "compactor", .queue_count_max = 64}) {}
 
 Compactor::~Compactor() { Stop(); }
 
@@ -81,10 +81,24 @@ bool Compactor::IsWanted(const Job& job) const {
          (job.read.cancelled == nullptr || !*job.read.cancelled);
 }
 
+bool Compactor::IsMemoryFull() const {
+  return environment_.memory != nullptr &&
+         environment_.memory->Pressure() != MemoryPressure::kNormal;
+}
+
+// While memory is full, all writes wait for the compaction, so it must not yield to other work.
+// Each task gets its own thread, because an unprivileged thread cannot raise its priority again.
+bool Compactor::TrySubmit(std::function<void()> task) {
+  return thread_.TrySubmit([this, task = std::move(task)] {
+    Thread("compaction", IsMemoryFull() ? ThreadPriority::kNormal : ThreadPriority::kBackground,
+           task)
+        .Join();
+  });
+}
+
 void Compactor::Tick() {
   const TimePoint now = environment_.clock->Now();
-  const bool is_memory_full =
-      environment_.memory != nullptr && environment_.memory->Pressure() != MemoryPressure::kNormal;
+  const bool is_memory_full = IsMemoryFull();
   MutexLock lock(mutex_);
   for (Job* job : jobs_) {
     if (!IsWanted(*job)) job->cancelled = true;
@@ -109,7 +123,7 @@ void Compactor::Tick() {
   }
   with_garbage_.Set(static_cast<double>(replicas_.size()));
   const bool may_run = is_memory_full ? next_run_ != TimePoint::max() : now >= next_run_;
-  if (has_work && may_run && thread_.TrySubmit([this] { RunDue(); })) {
+  if (has_work && may_run && TrySubmit([this] { RunDue(); })) {
     next_run_ = TimePoint::max();
   }
 }
@@ -146,7 +160,7 @@ void Compactor::RunDue() {
 void Compactor::Compact(ShardId shard, const cluster::ReadOptions& read,
                         Callback<cluster::CompactResult> done) {
   auto responder = std::make_shared<Responder<cluster::CompactResult>>(std::move(done));
-  const bool queued = thread_.TrySubmit([this, shard, read, responder] {
+  const bool queued = TrySubmit([this, shard, read, responder] {
     std::vector<std::unique_ptr<Job>> jobs;
     const Job& job = *jobs.emplace_back(Begin(shard, read, kRequestedLogTimeout));
     Finish(jobs);

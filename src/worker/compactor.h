@@ -1,6 +1,7 @@
 #pragma once
 
 #include <atomic>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -19,7 +20,7 @@ namespace vectron::worker {
 
 // Reclaims the disk space and memory of deleted data (ADR 54). Compacts replicas when they are due
 // or on an operator's request, and then purges the shared Raft log. Processes one replica at a time
-// on its own background thread. Thread-safe.
+// in the background, at low priority unless memory is full. Thread-safe.
 class Compactor {
  public:
   // Nothing is owned. Only `memory` may be null.
@@ -48,6 +49,9 @@ class Compactor {
  private:
   struct Job;
 
+  bool IsMemoryFull() const;
+  // Queues `task`. Tasks run one at a time. Returns false if the queue is full or stopped.
+  bool TrySubmit(std::function<void()> task);
   void RunDue();
   // Dequeues the replica that has been due the longest, if any.
   std::optional<ShardId> TakeDue();
