@@ -69,6 +69,7 @@ void ToProto(const CollectionSettings& settings, pb::CollectionSettings* out) {
     v->set_hnsw_ef_search(vector.hnsw.ef_search);
     if (vector.kind != VectorKind::kDense) v->set_kind(static_cast<uint32_t>(vector.kind));
     v->set_idf_weighting(vector.idf_weighting);
+    v->set_added_version(vector.added_version);
     v->set_on_disk(vector.on_disk);
     v->set_datatype(static_cast<uint32_t>(vector.datatype));
   }
@@ -95,6 +96,7 @@ StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in) {
     vector.quantization = static_cast<Quantization>(v.quantization());
     if (v.kind() != 0) vector.kind = static_cast<VectorKind>(v.kind());
     vector.idf_weighting = v.idf_weighting();
+    vector.added_version = v.added_version();
     vector.on_disk = v.on_disk();
     if (v.datatype() > static_cast<uint32_t>(Datatype::kUint8)) return Malformed("datatype");
     vector.datatype = static_cast<Datatype>(v.datatype());

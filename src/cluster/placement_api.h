@@ -287,8 +287,10 @@ struct CollectionSettings {
   bool operator==(const CollectionSettings&) const = default;
 };
 
-// Updates a collection's settings. Returns INVALID_ARGUMENT for a change to a config field that is
-// fixed at shard creation, and STALE_EPOCH if the current settings no longer equal `from`.
+// Updates a collection's settings, which includes adding and removing vectors. Returns
+// INVALID_ARGUMENT for a change of the shard count or of a vector's space (IsSameVectorSpace),
+// STALE_EPOCH if the current settings no longer equal `from`, and UNSUPPORTED for a change of
+// vectors or their indexes before feature::kVectorChanges.
 struct ChangeSettings {
   CollectionSettings from;
   CollectionSettings to;

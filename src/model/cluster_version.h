@@ -43,6 +43,7 @@ inline constexpr Feature kPayloadOnlyCollections{2, "a collection without vector
 inline constexpr Feature kDatatypes{2, "a datatype other than float32"};
 inline constexpr Feature kTuningHints{2, "storing tuning hints"};
 inline constexpr Feature kBackups{2, "online backup"};
+inline constexpr Feature kVectorChanges{2, "changing the vectors of a collection"};
 
 }  // namespace feature
 

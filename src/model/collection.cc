@@ -3,6 +3,8 @@
 #include <fmt/format.h>
 #include <simdjson.h>
 
+#include <utility>
+
 #include "base/check.h"
 #include "base/string_map.h"
 
@@ -172,6 +174,50 @@ Status ValidateCollectionConfig(const CollectionConfig& config) {
   VECTRON_RETURN_IF_ERROR(ValidateVectorConfigs(config.vectors));
   VECTRON_RETURN_IF_ERROR(CheckRange("shard_count", config.shard_count, 0, kShardCountMax));
   return CheckRange("replication_factor", config.replication_factor, 0, kReplicationFactorMax);
+}
+
+bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b) {
+  VectorConfig changed = a;
+  changed.quantization = b.quantization;
+  changed.hnsw = b.hnsw;
+  changed.idf_weighting = b.idf_weighting;
+  changed.on_disk = b.on_disk;
+  changed.added_version = b.added_version;
+  return changed == b;
+}
+
+VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& wanted) {
+  if (current.kind != VectorKind::kDense) return current;
+  current.quantization = wanted.quantization;
+  current.hnsw.m = wanted.hnsw.m;
+  current.hnsw.ef_construction = wanted.hnsw.ef_construction;
+  current.on_disk = wanted.on_disk;
+  return current;
+}
+
+const VectorConfig* VectorNamed(const std::vector<VectorConfig>& vectors, std::string_view name) {
+  for (const VectorConfig& vector : vectors) {
+    if (vector.name == name) return &vector;
+  }
+  return nullptr;
+}
+
+Status AddVector(VectorConfig vector, CollectionConfig* config) {
+  VECTRON_RETURN_IF_ERROR(ValidateName("vector name", vector.name));
+  const VectorConfig* const existing = VectorNamed(config->vectors, vector.name);
+  if (existing == nullptr) {
+    config->vectors.push_back(std::move(vector));
+    return OkStatus();
+  }
+  if (IsSameVectorSpace(*existing, vector) && existing->idf_weighting == vector.idf_weighting) {
+    return OkStatus();
+  }
+  return InvalidArgument(
+      fmt::format("vector '{}' already exists with different settings", vector.name));
+}
+
+void RemoveVector(std::string_view name, CollectionConfig* config) {
+  std::erase_if(config->vectors, [&](const VectorConfig& vector) { return vector.name == name; });
 }
 
 std::vector<HashRange> SplitHashSpace(uint32_t count) {

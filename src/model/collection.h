@@ -74,11 +74,23 @@ struct VectorConfig {
   // supported for kMulti.
   bool on_disk = false;
   Datatype datatype = Datatype::kFloat32;
+  // The map version that added the vector to an existing collection, or 0. Set by the catalog. It
+  // distinguishes the vector from an earlier one with the same name.
+  uint64_t added_version = 0;
 
   bool is_sparse() const { return kind == VectorKind::kSparse; }
   bool is_multi() const { return kind == VectorKind::kMulti; }
   bool operator==(const VectorConfig&) const = default;
 };
+
+// Returns true if `a` and `b` have the same name and hold the same kind of values, so that they
+// differ at most in settings that can be changed.
+bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b);
+// Returns `current` with the settings of `wanted` that determine how its index is built. Only dense
+// vectors have such settings.
+VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& wanted);
+// Returns the vector with this name, or null.
+const VectorConfig* VectorNamed(const std::vector<VectorConfig>& vectors, std::string_view name);
 
 // The settings that a user specifies when creating a collection.
 struct CollectionConfig {
@@ -116,6 +128,12 @@ Status CollectionNotFound(std::string_view name);
 // Checks everything in `config` that does not depend on cluster state: the name, the vectors, and
 // the shard and replica counts. The error identifies the invalid field.
 Status ValidateCollectionConfig(const CollectionConfig& config);
+
+// Adds a named vector. Has no effect if the same vector exists, so that a request can be repeated.
+// Returns INVALID_ARGUMENT if the name is empty or belongs to a different vector.
+Status AddVector(VectorConfig vector, CollectionConfig* config);
+// Removes the vector with this name, if there is one.
+void RemoveVector(std::string_view name, CollectionConfig* config);
 
 // A contiguous range of the 64-bit hash space. Both ends are inclusive, so that the whole space is
 // representable.

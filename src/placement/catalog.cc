@@ -424,24 +424,33 @@ StatusOr<CommandResult> Apply(const SetReplicationFactor& command, int64_t, Cata
   return CommandResult{found->second.id.value(), catalog->map_version};
 }
 
-// Rejects changes to settings that are fixed when a shard is created, because existing shards would
-// not pick them up.
-Status CheckSameShards(const CollectionConfig& from, const CollectionConfig& to) {
-  CollectionConfig normalized = to;
-  normalized.replication_factor = from.replication_factor;
-  for (size_t i = 0; i < std::min(normalized.vectors.size(), from.vectors.size()); ++i) {
-    normalized.vectors[i].idf_weighting = from.vectors[i].idf_weighting;
-    normalized.vectors[i].hnsw.ef_search = from.vectors[i].hnsw.ef_search;
+Status CheckChangeable(const CollectionConfig& from, const CollectionConfig& to) {
+  CollectionConfig changed = from;
+  changed.replication_factor = to.replication_factor;
+  changed.vectors = to.vectors;
+  bool is_changeable = changed == to;
+  for (const VectorConfig& vector : to.vectors) {
+    const VectorConfig* const old = VectorNamed(from.vectors, vector.name);
+    is_changeable &= old == nullptr || IsSameVectorSpace(*old, vector);
   }
-  if (normalized == from) return OkStatus();
+  if (is_changeable) return OkStatus();
   return InvalidArgument(
       fmt::format("these settings of collection '{}' cannot be changed after creation", from.name));
+}
+
+// Returns true if the vectors differ in more than their search settings.
+bool AffectsShards(const std::vector<VectorConfig>& from, std::vector<VectorConfig> to) {
+  for (size_t i = 0; i < std::min(from.size(), to.size()); ++i) {
+    to[i].idf_weighting = from[i].idf_weighting;
+    to[i].hnsw.ef_search = from[i].hnsw.ef_search;
+  }
+  return from != to;
 }
 
 StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* catalog) {
   const auto found = catalog->collections.find(command.from.config.name);
   if (found == catalog->collections.end()) return CollectionNotFound(command.from.config.name);
-  VECTRON_RETURN_IF_ERROR(CheckSameShards(command.from.config, command.to.config));
+  VECTRON_RETURN_IF_ERROR(CheckChangeable(command.from.config, command.to.config));
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.to.config));
   VECTRON_RETURN_IF_ERROR(CheckAttributes(command.to.attributes));
   if (command.to.config.replication_factor == 0) return NoReplicationFactor();
@@ -450,8 +459,19 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
   if (present != command.from) {
     return MakeError(Reason::kStaleEpoch, "the collection's settings changed concurrently");
   }
+  if (AffectsShards(info.config.vectors, command.to.config.vectors)) {
+    VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kVectorChanges, catalog->cluster_version));
+    // The change reaches the shards with a new fence, which a pending drop would not let it raise.
+    if (info.changing == FenceScope::kAll) {
+      return MakeError(Reason::kUnavailable, "the collection is being dropped");
+    }
+  }
   if (present != command.to) {
     info.config = command.to.config;
+    for (VectorConfig& vector : info.config.vectors) {
+      const VectorConfig* const old = VectorNamed(present.config.vectors, vector.name);
+      vector.added_version = old != nullptr ? old->added_version : catalog->map_version + 1;
+    }
     info.attributes = command.to.attributes;
     ++catalog->map_version;
   }

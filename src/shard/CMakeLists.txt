@@ -14,6 +14,7 @@ vectron_library(vectron_shard
     fields/text_postings.cc
     id_table.cc
     index_checkpoints.cc
+    index_rebuilder.cc
     key_pool.cc
     named_index.cc
     payload_indexer.cc
@@ -57,6 +58,7 @@ vectron_test(shard_test
     shard_test.cc
     snapshot_store_test.cc
     testing/shard_fixture.cc
+    vector_change_test.cc
     vectors_on_disk_test.cc
     write_budget_test.cc
     write_stage_test.cc

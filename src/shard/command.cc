@@ -19,7 +19,8 @@ namespace {
 static_assert(std::endian::native == std::endian::little,
               "results are stored in native byte order");
 
-constexpr uint32_t kCommandFormat = 11;
+constexpr uint32_t kCommandFormat = 12;
+constexpr uint32_t kVectorChangeFormat = 12;
 // First format whose conditions are messages instead of JSON text.
 constexpr uint32_t kFilterMessageFormat = 11;
 // First format in which change_bytes_max ignores skipped points and applies to vector updates.
@@ -96,6 +97,7 @@ bool IsNewKind(const VectorConfig& config) {
 
 // Returns the lowest format that can represent the description.
 uint32_t FormatOf(const DescriptionPtr& description) {
+  if (!description->slots.empty()) return kVectorChangeFormat;
   const auto& vectors = description->vectors;
   return std::any_of(vectors.begin(), vectors.end(), IsNewKind) ? kSparseFormat
                                                                 : kRangeVersionFormat;
@@ -157,12 +159,17 @@ std::string EncodeDescriptionCommand(const DescriptionPtr& description) {
   return encoded;
 }
 
-std::string EncodeFenceCommand(const Fence& fence, const Description& description) {
+std::string EncodeFenceCommand(const Fence& fence, const Description& description,
+ const std::vector<VectorConfig>* wanted_vectors) {
   pb::ShardCommand command;
   EncodeDescription(description, command.mutable_description());
   command.mutable_fence()->set_by_name(fence.by_name);
   command.mutable_fence()->set_by_alias(fence.by_alias);
-  command.set_format(kFenceFormat);
+  if (wanted_vectors != nullptr) {
+    EncodeWantedVectors(*wanted_vectors, command.mutable_wanted_vectors());
+  }
+  const bool is_plain = wanted_vectors == nullptr && description.slots.empty();
+  command.set_format(is_plain ? kFenceFormat : kVectorChangeFormat);
   return command.SerializeAsString();
 }
 
@@ -213,6 +220,9 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   header.catalog = {message->catalog_version(), message->via_alias()};
   if (message->has_fence()) {
     decoded.fence = Fence{message->fence().by_name(), message->fence().by_alias()};
+  }
+  if (message->has_wanted_vectors()) {
+    VECTRON_ASSIGN_OR_RETURN(decoded.wanted_vectors, DecodeWantedVectors(message->wanted_vectors()));
   }
   if (message->has_description()) {
     VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(message->description()));

@@ -4,6 +4,7 @@
 #include <optional>
 #include <string>
 #include <string_view>
+#include <vector>
 
 #include "base/error.h"
 #include "base/json_object.h"
@@ -50,6 +51,8 @@ struct Command {
   FilterVersion filter_version = FilterVersion::kCurrent;  // Semantics of the write's condition.
   // In older formats, points that the write skips count toward change_bytes_max.
   bool counts_skipped_points = false;
+  // The collection's vectors as of `fence`.
+  std::optional<std::vector<VectorConfig>> wanted_vectors = {};
 };
 
 // Encodes a validated write as a log entry.
@@ -57,8 +60,10 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
 // Encodes an entry that carries only the description. It also serves as a mark for Shard::Verify.
 std::string EncodeDescriptionCommand(const DescriptionPtr& description);
 // Encodes an entry that raises the fence. It may be the first command in the log, so it carries the
-// description.
-std::string EncodeFenceCommand(const Fence& fence, const Description& description);
+// description. If `wanted_vectors` is not null, the shard also adds and removes vectors to match,
+// which requires feature::kVectorChanges.
+std::string EncodeFenceCommand(const Fence& fence, const Description& description,
+                               const std::vector<VectorConfig>* wanted_vectors = nullptr);
 
 // Returns CORRUPTION for malformed input and INCOMPATIBLE_FORMAT for an entry written by a newer
 // version.

@@ -19,10 +19,9 @@ StatusOr<pb::ShardDescription> Parse(std::string_view bytes) {
   return Corruption("cannot parse shard description");
 }
 
-const VectorConfig* FindByName(const std::vector<VectorConfig>& configs, std::string_view name) {
-  const auto found = std::find_if(configs.begin(), configs.end(),
-                                  [name](const auto& config) { return config.name == name; });
-  return found == configs.end() ? nullptr : &*found;
+// Sparse, because an empty sparse index is cheap. No real vector can have this name.
+VectorConfig VacantConfig() {
+  return {.name = "/", .metric = Metric::kDot, .kind = VectorKind::kSparse};
 }
 
 }  // namespace
@@ -39,8 +38,14 @@ void EncodeDescription(const Description& description, pb::ShardDescription* out
     vector->set_hnsw_ef_search(config.hnsw.ef_search);
     if (config.kind != VectorKind::kDense) vector->set_kind(static_cast<uint32_t>(config.kind));
     vector->set_idf_weighting(config.idf_weighting);
+    vector->set_added_version(config.added_version);
     vector->set_on_disk(config.on_disk);
     vector->set_datatype(static_cast<uint32_t>(config.datatype));
+  }
+  for (const VectorSlot& slot : description.slots) {
+    auto* encoded = out->add_slots();
+    encoded->set_since(slot.since);
+    encoded->set_is_vacant(slot.is_vacant);
   }
   out->set_first(description.range.first);
   out->set_last(description.range.last);
@@ -72,12 +77,26 @@ StatusOr<Description> DecodeDescription(const pb::ShardDescription& message) {
     config.hnsw = {vector.hnsw_m(), vector.hnsw_ef_construction(), vector.hnsw_ef_search()};
     if (vector.kind() != 0) config.kind = static_cast<VectorKind>(vector.kind());
     config.idf_weighting = vector.idf_weighting();
+    config.added_version = vector.added_version();
     config.on_disk = vector.on_disk();
     config.datatype = static_cast<Datatype>(vector.datatype());
   }
   description.range = {message.first(), message.last()};
   description.version = message.version();
-  const Status valid = ValidateVectorConfigs(description.vectors);
+  for (const auto& slot : message.slots()) {
+    description.slots.push_back({slot.since(), slot.is_vacant()});
+  }
+  std::vector<VectorConfig> live = description.vectors;
+  if (!description.slots.empty()) {
+    if (description.slots.size() != live.size() || live.size() > kVectorNamesMax) {
+      return Corruption("invalid shard description: bad number of vector slots");
+    }
+    live.clear();
+    for (size_t number = 0; number < description.slots.size(); ++number) {
+      if (!description.slots[number].is_vacant) live.push_back(description.vectors[number]);
+    }
+  }
+  const Status valid = ValidateVectorConfigs(live);
   if (!valid.ok()) {
     return Corruption(fmt::format("invalid shard description: {}", std::string(valid.message())));
   }
@@ -92,12 +111,62 @@ StatusOr<Description> DecodeDescription(std::string_view bytes) {
   return DecodeDescription(message);
 }
 
+void EncodeWantedVectors(const std::vector<VectorConfig>& vectors, pb::WantedVectors* out) {
+  pb::ShardDescription message;
+  EncodeDescription(Description{.vectors = vectors}, &message);
+  *out->mutable_vectors() = message.vectors();
+}
+
+StatusOr<std::vector<VectorConfig>> DecodeWantedVectors(const pb::WantedVectors& message) {
+  pb::ShardDescription whole;
+  *whole.mutable_vectors() = message.vectors();
+  whole.set_version(1);
+  VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(whole));
+  return std::move(description.vectors);
+}
+
+Description WithVectors(Description current, const std::vector<VectorConfig>& wanted,
+                        uint64_t seen_version, uint64_t index) {
+  std::vector<VectorConfig>& vectors = current.vectors;
+  std::vector<VectorSlot> slots = current.slots;
+  slots.resize(vectors.size());
+  bool has_changed = false;
+  for (size_t number = 0; number < vectors.size(); ++number) {
+    if (slots[number].is_vacant || slots[number].since == index) continue;
+    const VectorConfig* const kept = VectorNamed(wanted, vectors[number].name);
+    if (kept != nullptr && kept->added_version <= seen_version &&
+        IsSameVectorSpace(*kept, vectors[number])) {
+      continue;
+    }
+    vectors[number] = VacantConfig();
+    slots[number] = {index, true};
+    has_changed = true;
+  }
+  for (const VectorConfig& vector : wanted) {
+    if (VectorNamed(vectors, vector.name) != nullptr) continue;
+    size_t number = 0;
+    while (number < slots.size() && !slots[number].is_vacant) ++number;
+    vectors.resize(std::max(vectors.size(), number + 1));
+    slots.resize(vectors.size());
+    vectors[number] = vector;
+    slots[number] = {index, false};
+    has_changed = true;
+  }
+  if (has_changed) current.slots = std::move(slots);
+  return current;
+}
+
+bool HasSameVectors(const Description& a, const Description& b) {
+  return a.slots == b.slots && std::equal(a.vectors.begin(), a.vectors.end(), b.vectors.begin(),
+                                          b.vectors.end(), IsSameVectorSpace);
+}
+
 StatusOr<Description> CompleteDescription(std::string_view stored, const Description& reference) {
   VECTRON_ASSIGN_OR_RETURN(const pb::ShardDescription message, Parse(stored));
   Description description = reference;
   description.vectors.clear();
   for (const auto& vector : message.vectors()) {
-    const VectorConfig* config = FindByName(reference.vectors, vector.name());
+    const VectorConfig* config = VectorNamed(reference.vectors, vector.name());
     if (config == nullptr || config->dimension != vector.dimension() ||
         static_cast<uint32_t>(config->metric) != vector.metric()) {
       return MakeError(Reason::kIncompatibleFormat,

@@ -8,20 +8,24 @@
 
 #include "base/error.h"
 #include "model/collection.h"
+#include "shard/schema.h"
 
 namespace vectron::internal {
 class ShardDescription;
+class WantedVectors;
 }  // namespace vectron::internal
 
 namespace vectron::shard {
 
 // A shard's vector schema and hash range. It is part of the replicated state: initial replicas are
 // created with it, and later ones read it from the log or a snapshot, never from the current
-// cluster map.
+// cluster map. Only the index settings of its vectors are local: they describe the indexes that this
+// replica has built (see IndexRebuilder).
 struct Description {
   std::vector<VectorConfig> vectors;  // A vector's position is its number in storage keys.
   HashRange range;                    // Range of point id hashes.
   uint64_t version = 1;               // Version of the range (Epoch::version).
+  std::vector<VectorSlot> slots = {};  // Empty until a vector is added or removed.
 
   bool operator==(const Description&) const = default;
 };
@@ -32,6 +36,20 @@ std::string EncodeDescription(const Description& description);
 // Returns CORRUPTION if the description is invalid.
 StatusOr<Description> DecodeDescription(const vectron::internal::ShardDescription& message);
 StatusOr<Description> DecodeDescription(std::string_view bytes);
+
+void EncodeWantedVectors(const std::vector<VectorConfig>& vectors,
+                         vectron::internal::WantedVectors* out);
+// Returns CORRUPTION if the vectors are invalid.
+StatusOr<std::vector<VectorConfig>> DecodeWantedVectors(
+    const vectron::internal::WantedVectors& message);
+
+// Returns `current` after the log entry at `index` adds and removes vectors to match `wanted`. The
+// shard has seen the changes up to map version `seen_version`, so a vector that was added later
+// replaces one with the same name. Applying the same entry to the result changes nothing.
+Description WithVectors(Description current, const std::vector<VectorConfig>& wanted,
+                        uint64_t seen_version, uint64_t index);
+// Returns true if both have the same vectors under the same numbers. Ignores changeable settings.
+bool HasSameVectors(const Description& a, const Description& b);
 
 // Decodes a legacy description, which has only vector names, dimensions and metrics, and fills in
 // the rest from `reference`. Returns INCOMPATIBLE_FORMAT if the vectors do not match.

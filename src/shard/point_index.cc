@@ -7,6 +7,7 @@
 
 #include "base/atomic_file.h"
 #include "base/check.h"
+#include "base/logging.h"
 #include "base/string_map.h"
 #include "index/search/example_search.h"
 
@@ -20,11 +21,14 @@ constexpr std::string_view kIdsMagic = "VTRNKEYS";
 constexpr uint32_t kIdsFormat = 1;
 constexpr std::string_view kIdsFile = "ids";
 
-std::string FileOf(size_t number, const VectorConfig& config) {
+// The name includes the slot's log index, so that a vector never loads its predecessor's file.
+std::string FileOf(size_t number, const Schema& schema) {
+  const VectorConfig& config = schema.vector(number);
+  const uint64_t since = schema.slot(number).since;
   const std::string_view kind = config.is_sparse()  ? "sparse"
                                 : config.is_multi() ? "multi"
                                                     : "hnsw";
-  return fmt::format("{}.{}", number, kind);
+  return since == 0 ? fmt::format("{}.{}", number, kind) : fmt::format("{}-{}.{}", number, since, kind);
 }
 
 const NamedVector* FindVector(std::span<const NamedVector> vectors, std::string_view name) {
@@ -107,18 +111,18 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
   for (size_t number = 0; number < schema.size(); ++number) {
     Field& field = loaded->fields_[number];
     const VectorConfig& config = schema.vector(number);
-    const std::string file = FileOf(number, config);
+    const std::string file = FileOf(number, schema);
     if (!has_file(file)) {
       VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Create(config, resources));
       continue;
     }
     VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Load(config, resources, dir + "/" + file));
-    field.ids.Reserve(field.index->Stats().live_count);
+    field.ids->Reserve(field.index->Stats().live_count);
     field.index->ForEachLive([&](Slot slot, uint64_t label) {
       if (KeyPool::IsPooledLabel(label)) {
         pooled.push_back({number, slot, label});
       } else {
-        field.ids.Insert(IdTable::HashOf(PointId(label)), slot);
+        field.ids->Insert(IdTable::HashOf(PointId(label)), slot);
       }
     });
   }
@@ -131,22 +135,121 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
   std::vector<uint64_t> labels;
   labels.reserve(pooled.size());
   for (const Pooled& entry : pooled) labels.push_back(entry.label);
-  VECTRON_RETURN_IF_ERROR(loaded->pool_.Load(keys, std::move(labels)));
+  VECTRON_RETURN_IF_ERROR(loaded->pool_->Load(keys, std::move(labels)));
   for (const Pooled& entry : pooled) {
-    const PointId id = loaded->pool_.Resolve(entry.label);
-    loaded->fields_[entry.number].ids.Insert(IdTable::HashOf(id), entry.slot);
+    const PointId id = loaded->pool_->Resolve(entry.label);
+    loaded->fields_[entry.number].ids->Insert(IdTable::HashOf(id), entry.slot);
   }
   return loaded;
+}
+
+StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
+                                                         const IndexResources& resources) const {
+  std::unique_ptr<PointIndex> next(new PointIndex(schema, epochs_));
+  next->pool_ = pool_;
+  next->fields_.resize(schema.size());
+  const std::shared_ptr<Rebuild> second = rebuild();
+  for (size_t number = 0; number < schema.size(); ++number) {
+    const VectorConfig& config = schema.vector(number);
+    Field& field = next->fields_[number];
+    if (!schema_.IsKeptIn(schema, number)) {
+      VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Create(config, resources));
+    } else if (WithIndexSettings(config, schema_.vector(number)) == config) {
+      field = fields_[number];
+    } else if (second != nullptr && second->number == number && second->config == config) {
+      field = second->field;
+    } else {
+      VECTRON_CHECK(Stats(number).live_count == 0);
+      VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Create(config, resources));
+    }
+  }
+  return next;
+}
+
+void PointIndex::RetireIdsOf(const PointIndex& previous) {
+  std::vector<uint64_t> labels;
+  for (size_t number = 0; number < previous.fields_.size(); ++number) {
+    if (previous.schema_.IsKeptIn(schema_, number)) continue;
+    previous.fields_[number].index->ForEachLive([&](Slot, uint64_t label) {
+      if (KeyPool::IsPooledLabel(label)) labels.push_back(label);
+    });
+  }
+  std::sort(labels.begin(), labels.end());
+  labels.erase(std::unique(labels.begin(), labels.end()), labels.end());
+  for (const uint64_t label : labels) {
+    const PointId id = pool_->Resolve(label);
+    RetireIfGone(id, IdTable::HashOf(id), label);
+  }
+}
+
+std::shared_ptr<PointIndex::Rebuild> PointIndex::rebuild() const {
+  if (!is_rebuilding_.load(std::memory_order_acquire)) return nullptr;
+  MutexLock lock(rebuild_mutex_);
+  return rebuild_;
+}
+
+void PointIndex::SetRebuild(std::shared_ptr<Rebuild> next) {
+  MutexLock lock(rebuild_mutex_);
+  is_rebuilding_.store(next != nullptr, std::memory_order_release);
+  rebuild_.swap(next);
+}
+
+std::optional<PointIndex::RebuildProgress> PointIndex::rebuild_progress() const {
+  const std::shared_ptr<Rebuild> second = rebuild();
+  if (second == nullptr) return std::nullopt;
+  return RebuildProgress{second->number, second->config, second->field.index->Stats()};
+}
+
+Status PointIndex::BeginRebuild(size_t number, const VectorConfig& config,
+                                const IndexResources& resources) {
+  auto second = std::make_shared<Rebuild>();
+  second->number = number;
+  second->config = config;
+  VECTRON_ASSIGN_OR_RETURN(second->field.index, NamedIndex::Create(config, resources));
+  SetRebuild(std::move(second));
+  return OkStatus();
+}
+
+Status PointIndex::CopyToRebuild(const PointId& id, VectorView vector) {
+  const std::shared_ptr<Rebuild> second = rebuild();
+  VECTRON_CHECK(second != nullptr);
+  const uint32_t hash = IdTable::HashOf(id);
+  if (FindSlot(second->field, id, hash) != kNoSlot) return OkStatus();
+  VECTRON_ASSIGN_OR_RETURN(const uint64_t label, LabelFor(id, hash));
+  VECTRON_RETURN_IF_ERROR(second->field.index->ReserveDiskSpace(1));
+  VECTRON_ASSIGN_OR_RETURN(const Slot slot, second->field.index->Put(vector, label));
+  second->field.ids->Insert(hash, slot);
+  return OkStatus();
+}
+
+void PointIndex::MirrorWrite(const Field& field, uint32_t hash, uint64_t label,
+                             const VectorView* vector) {
+  const std::shared_ptr<Rebuild> second = rebuild();
+  if (second == nullptr || &fields_[second->number] != &field) return;
+  NamedIndex& mirror = *second->field.index;
+  IdTable& ids = *second->field.ids;
+  const Slot old = ids.Find(hash, [&](Slot slot) { return mirror.Label(slot) == label; });
+  if (old != kNoSlot) {
+    ids.Erase(hash, old);
+    mirror.Delete(old);
+  }
+  if (vector == nullptr) return;
+  const Status reserved = mirror.ReserveDiskSpace(1);
+  const StatusOr<Slot> slot = reserved.ok() ? mirror.Put(*vector, label) : StatusOr<Slot>(reserved);
+  if (slot.ok()) return ids.Insert(hash, *slot);
+  VECTRON_LOG_WARN("abandoning the index rebuild of vector \"{}\": {}", second->config.name,
+                   slot.status().ToString());
+  CancelRebuild();
 }
 
 bool PointIndex::IsLabelOf(uint64_t label, const PointId& id) const {
   if (!KeyPool::IsPooledLabel(label)) return id.is_number() && id.number() == label;
   if (!KeyPool::IsPooled(id)) return false;
-  return pool_.Key(label) == id.Key();
+  return pool_->Key(label) == id.Key();
 }
 
 Slot PointIndex::FindSlot(const Field& field, const PointId& id, uint32_t hash) const {
-  return field.ids.Find(hash, [&](Slot slot) { return IsLabelOf(field.index->Label(slot), id); });
+  return field.ids->Find(hash, [&](Slot slot) { return IsLabelOf(field.index->Label(slot), id); });
 }
 
 Status PointIndex::ReserveDiskSpace(size_t count) {
@@ -170,7 +273,7 @@ StatusOr<uint64_t> PointIndex::LabelFor(const PointId& id, uint32_t hash) {
     const Slot slot = FindSlot(field, id, hash);
     if (slot != kNoSlot) return field.index->Label(slot);
   }
-  return pool_.Add(id);
+  return pool_->Add(id);
 }
 
 void PointIndex::RetireIfGone(const PointId& id, uint32_t hash, uint64_t label) {
@@ -178,11 +281,12 @@ void PointIndex::RetireIfGone(const PointId& id, uint32_t hash, uint64_t label) 
   for (const Field& field : fields_) {
     if (FindSlot(field, id, hash) != kNoSlot) return;
   }
-  pool_.Retire(label, epochs_->Epoch());
+  pool_->Retire(label, epochs_->Epoch());
 }
 
 void PointIndex::Erase(Field& field, uint32_t hash, Slot slot) {
-  field.ids.Erase(hash, slot);
+  MirrorWrite(field, hash, field.index->Label(slot), nullptr);
+  field.ids->Erase(hash, slot);
   field.index->Delete(slot);
   change_count_.fetch_add(1, std::memory_order_relaxed);
 }
@@ -192,12 +296,13 @@ Status PointIndex::Replace(size_t number, uint32_t hash, Slot old, uint64_t labe
   Field& field = fields_[number];
   VECTRON_ASSIGN_OR_RETURN(const Slot slot, field.index->Put(vector, label));
   if (observer != nullptr) observer->OnSlot(number, slot);
+  MirrorWrite(field, hash, label, &vector);
   change_count_.fetch_add(1, std::memory_order_relaxed);
   if (old == kNoSlot) {
-    field.ids.Insert(hash, slot);
+    field.ids->Insert(hash, slot);
   } else {
     // Delete only after Put, so that a concurrent search sees at least one of the two.
-    field.ids.Replace(hash, old, slot);
+    field.ids->Replace(hash, old, slot);
     field.index->Delete(old);
   }
   return OkStatus();
@@ -215,7 +320,7 @@ void PointIndex::ForEachLive(
     const std::function<void(size_t vector, Slot slot, const PointId& id)>& visit) const {
   for (size_t number = 0; number < fields_.size(); ++number) {
     fields_[number].index->ForEachLive(
-        [&](Slot slot, uint64_t label) { visit(number, slot, pool_.Resolve(label)); });
+        [&](Slot slot, uint64_t label) { visit(number, slot, pool_->Resolve(label)); });
   }
 }
 
@@ -294,17 +399,17 @@ bool PointIndex::PurgeDeleted(const Cut& cut) {
 std::vector<PointId> PointIndex::FragmentedPoints(size_t number) {
   std::vector<PointId> ids;
   for (const uint64_t label : fields_[number].index->FragmentedLabels()) {
-    ids.push_back(pool_.Resolve(label));
+    ids.push_back(pool_->Resolve(label));
   }
   return ids;
 }
 
 void PointIndex::Reclaim() {
-  if (pool_.HasRetired()) pool_.Reclaim(epochs_->TryAdvance());
+  if (pool_->HasRetired()) pool_->Reclaim(epochs_->TryAdvance());
 }
 
 PointIndex::CutPtr PointIndex::MakeCut() {
-  CutPtr cut(new Cut(&pool_, pool_.Freeze()));
+  CutPtr cut(new Cut(pool_.get(), pool_->Freeze()));
   for (const Field& field : fields_) cut->snapshots.push_back(field.index->TakeSnapshot());
   return cut;
 }
@@ -312,7 +417,7 @@ PointIndex::CutPtr PointIndex::MakeCut() {
 // Matches the order of PointId: integers, then strings. Large integers and strings are compared by
 // key.
 bool PointIndex::LabelLess(uint64_t a, uint64_t b) const {
-  if (KeyPool::IsPooledLabel(a) && KeyPool::IsPooledLabel(b)) return pool_.Key(a) < pool_.Key(b);
+  if (KeyPool::IsPooledLabel(a) && KeyPool::IsPooledLabel(b)) return pool_->Key(a) < pool_->Key(b);
   return a < b;
 }
 
@@ -321,7 +426,7 @@ void PointIndex::OrderByIds(const SearchQuery::Hit* after, index::SearchOptions*
   if (after == nullptr) return;
   // Compare ids, because the `after` point may have been deleted and then has no label.
   options->after = {.score = after->score, .is_before = [this, after](uint64_t label) {
-                      return after->id < pool_.Resolve(label);
+                      return after->id < pool_->Resolve(label);
                     }};
 }
 
@@ -343,7 +448,7 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
   neighbors.reserve(hits.size());
   const Metric metric = schema_.vector(number).metric;
   for (const index::Hit& hit : hits) {
-    neighbors.push_back({pool_.Resolve(hit.label), index::ScoreOf(metric, hit.distance)});
+    neighbors.push_back({pool_->Resolve(hit.label), index::ScoreOf(metric, hit.distance)});
   }
   return neighbors;
 }
@@ -356,7 +461,7 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::SearchByExamples(
   std::vector<Neighbor> neighbors;
   neighbors.reserve(hits.size());
   for (const index::ScoredHit& hit : hits) {
-    neighbors.push_back({pool_.Resolve(hit.label), hit.score});
+    neighbors.push_back({pool_->Resolve(hit.label), hit.score});
   }
   return neighbors;
 }
@@ -390,14 +495,14 @@ StatusOr<std::vector<std::string>> PointIndex::WriteFiles(const Cut& cut, const 
                                                           uint64_t bytes_per_second_max) const {
   std::vector<std::string> files;
   for (size_t number = 0; number < fields_.size(); ++number) {
-    files.push_back(FileOf(number, schema_.vector(number)));
+    files.push_back(FileOf(number, schema_));
     VECTRON_RETURN_IF_ERROR(fields_[number].index->WriteCheckpoint(
         *cut.snapshots[number], dir + "/" + files.back(), bytes_per_second_max));
   }
   files.emplace_back(kIdsFile);
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(
       dir + "/" + files.back(),
-      WrapWithChecksum(kIdsMagic, kIdsFormat, pool_.Serialize(cut.frozen_keys))));
+      WrapWithChecksum(kIdsMagic, kIdsFormat, pool_->Serialize(cut.frozen_keys))));
   return files;
 }
 

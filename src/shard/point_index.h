@@ -11,6 +11,7 @@
 
 #include "base/clock.h"
 #include "base/error.h"
+#include "base/mutex.h"
 #include "index/vector_index.h"
 #include "model/data_ops.h"
 #include "model/point.h"
@@ -84,10 +85,26 @@ class PointIndex {
   Status Put(size_t number, const PointId& id, VectorView vector);
   // Moves one of the point's vectors to the lowest free slot. `vector` is its current value.
   Status Relocate(size_t number, const PointId& id, VectorView vector, SlotObserver* observer);
-  void Reserve(size_t number, size_t count) { fields_[number].ids.Reserve(count); }
+  void Reserve(size_t number, size_t count) { fields_[number].ids->Reserve(count); }
   // Frees retired ids that no reader can still see. Cheap if there are none.
   void Reclaim();
   CutPtr MakeCut();
+
+  // --- writer: schema changes and rebuilds (ADR 67) ---
+
+  // Returns an index for `schema` that shares the indexes of unchanged vectors with this one. A
+  // vector whose index settings differ gets its rebuilt index, and a new vector an empty one. Only
+  // one of the two objects may be written to afterwards.
+  StatusOr<std::unique_ptr<PointIndex>> Derive(const Schema& schema,
+                                               const IndexResources& resources) const;
+  // Retires the ids that only the removed vectors of `previous` used. Call once, after Derive.
+  void RetireIdsOf(const PointIndex& previous);
+  // Starts a second index for vector `number` with the settings in `config`, in place of any other
+  // rebuild. It receives all later writes and is not searched. If one fails, the rebuild ends.
+  Status BeginRebuild(size_t number, const VectorConfig& config, const IndexResources& resources);
+  // Adds the current value of a point's vector to the second index, unless it is there already.
+  Status CopyToRebuild(const PointId& id, VectorView vector);
+  void CancelRebuild() { SetRebuild(nullptr); }
 
   // --- any thread ---
 
@@ -120,6 +137,12 @@ class PointIndex {
   // Returns the points to Relocate so that the memory of deleted vectors can be released.
   std::vector<PointId> FragmentedPoints(size_t number);
   index::IndexStats Stats(size_t number) const { return fields_[number].index->Stats(); }
+  struct RebuildProgress {
+    size_t number = 0;
+    VectorConfig config;
+    index::IndexStats stats;  // Of the second index.
+  };
+  std::optional<RebuildProgress> rebuild_progress() const;
   // Returns totals over all named vectors. change_count starts at 0 in Create and Load.
   CheckpointPolicy::Observed Observe() const;
   // Returns the memory that the indexes of all vectors use.
@@ -130,8 +153,14 @@ class PointIndex {
 
  private:
   struct Field {
-    std::unique_ptr<NamedIndex> index;
-    IdTable ids;
+    // Both are shared with the indexes that Derive returns.
+    std::shared_ptr<NamedIndex> index;
+    std::shared_ptr<IdTable> ids = std::make_shared<IdTable>();
+  };
+  struct Rebuild {
+    size_t number = 0;
+    VectorConfig config;
+    Field field;
   };
 
   PointIndex(const Schema& schema, ReadEpochs* epochs) : schema_(schema), epochs_(epochs) {}
@@ -149,12 +178,19 @@ class PointIndex {
   // `old` is kNoSlot if the point did not have this vector.
   Status Replace(size_t number, uint32_t hash, index::Slot old, uint64_t label, VectorView vector,
                  SlotObserver* observer);
+  std::shared_ptr<Rebuild> rebuild() const;
+  void SetRebuild(std::shared_ptr<Rebuild> next);
+  // Repeats a write to `field` in its second index, if it has one. A null `vector` is a delete.
+  void MirrorWrite(const Field& field, uint32_t hash, uint64_t label, const VectorView* vector);
   bool HoldsExactly(const PointId& id, uint32_t hash, std::span<const NamedVector> vectors) const;
 
   const Schema schema_;
   ReadEpochs* const epochs_;
   std::vector<Field> fields_;  // Indexed by vector number.
-  KeyPool pool_;
+  std::shared_ptr<KeyPool> pool_ = std::make_shared<KeyPool>();
+  std::atomic<bool> is_rebuilding_{false};  // Lets writes skip the mutex.
+  mutable Mutex rebuild_mutex_;
+  std::shared_ptr<Rebuild> rebuild_ ABSL_GUARDED_BY(rebuild_mutex_);
   std::atomic<uint64_t> change_count_{0};  // Modified only by the writer.
 };
 

@@ -49,9 +49,16 @@ Status CheckVector(const VectorConfig& config, const NamedVector& vector) {
 
 }  // namespace
 
+uint16_t Schema::LiveMask(uint16_t mask, uint64_t version) const {
+  for (size_t number = 0; number < slots_.size(); ++number) {
+    if (version < slots_[number].since) mask &= static_cast<uint16_t>(~(1u << number));
+  }
+  return mask;
+}
+
 std::optional<size_t> Schema::Find(std::string_view name) const {
   for (size_t number = 0; number < vectors_.size(); ++number) {
-    if (vectors_[number].name == name) return number;
+    if (vectors_[number].name == name && !slot(number).is_vacant) return number;
   }
   return std::nullopt;
 }
@@ -61,6 +68,7 @@ StatusOr<size_t> Schema::Require(std::string_view name) const {
   if (number.has_value()) return *number;
   std::string names;
   for (const VectorConfig& config : vectors_) {
+    if (!Find(config.name).has_value()) continue;  // vacant
     names += fmt::format("{}\"{}\"", names.empty() ? "" : ", ", config.name);
   }
   return InvalidArgument(

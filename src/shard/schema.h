@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <optional>
 #include <string_view>
 #include <utility>
@@ -12,15 +13,37 @@
 
 namespace vectron::shard {
 
+// The history of one vector number, which is reused after its vector is removed (ADR 67).
+struct VectorSlot {
+  // The log index at which a vector was last added or removed here, or 0. Records that were written
+  // earlier do not have this vector, whatever their mask says.
+  uint64_t since = 0;
+  bool is_vacant = false;  // The number's VectorConfig is a placeholder that holds no vectors.
+
+  bool operator==(const VectorSlot&) const = default;
+};
+
 // The named vectors of a shard. Empty until the shard has a description. A vector's number is its
 // position in the schema; it appears in storage keys and never changes. Immutable.
 class Schema {
  public:
   Schema() = default;
-  explicit Schema(std::vector<VectorConfig> vectors) : vectors_(std::move(vectors)) {}
+  // `slots` is empty or has one element per vector.
+  explicit Schema(std::vector<VectorConfig> vectors, std::vector<VectorSlot> slots = {})
+      : vectors_(std::move(vectors)), slots_(std::move(slots)) {}
 
   size_t size() const { return vectors_.size(); }
   const VectorConfig& vector(size_t number) const { return vectors_[number]; }
+  VectorSlot slot(size_t number) const { return slots_.empty() ? VectorSlot{} : slots_[number]; }
+  // Returns true if vector `number` of this schema is the same vector in `next`.
+  bool IsKeptIn(const Schema& next, size_t number) const {
+    return number < size() && number < next.size() && slot(number) == next.slot(number) &&
+           IsSameVectorSpace(vector(number), next.vector(number));
+  }
+  // Returns true if a vector was ever added or removed.
+  bool has_changed() const { return !slots_.empty(); }
+  // Returns the vector mask of a record with this version, without vectors that were removed since.
+  uint16_t LiveMask(uint16_t mask, uint64_t version) const;
   // Returns the number of the named vector.
   std::optional<size_t> Find(std::string_view name) const;
   // Like Find, but returns INVALID_ARGUMENT, listing the available names, if it does not exist.
@@ -33,6 +56,7 @@ class Schema {
 
  private:
   std::vector<VectorConfig> vectors_;
+  std::vector<VectorSlot> slots_;
 };
 
 }  // namespace vectron::shard

@@ -60,6 +60,25 @@ std::vector<PointId> TouchedIds(const WriteOp& write) {
   return ids;
 }
 
+// Returns the description that must replace `current` before `command`, the entry at `index`, is
+// applied to `stored`. Returns null if none does, which is the case once it has been replaced.
+DescriptionPtr DescriptionNeededBy(const Command& command, LogIndex index,
+                                   const Description& current, const StoreState& stored) {
+  // An initial replica that was created late took its vectors from a newer map than the others.
+  // While it is empty, the log overrides them, and a later fence entry repeats the change.
+  const DescriptionPtr& logged = command.header.description;
+  const bool is_pristine =
+      stored.fence.version() == 0 && stored.hash.point_count == 0 && current.slots.empty();
+  if (is_pristine && logged != nullptr && !HasSameVectors(*logged, current)) return logged;
+  if (!command.wanted_vectors.has_value() || !command.fence.has_value() ||
+      command.fence->version() <= stored.fence.version()) {
+    return nullptr;
+  }
+  Description next =
+      WithVectors(current, *command.wanted_vectors, stored.fence.version(), index.value());
+  return next == current ? nullptr : std::make_shared<const Description>(std::move(next));
+}
+
 }  // namespace
 
 Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory directory)
@@ -67,6 +86,7 @@ Shard::Shard(ShardOptions options, ShardEnvironment environment, StateDirectory 
       environment_(std::move(environment)),
       checkpointer_(options_, environment_, &states_, &background_),
       payload_indexer_(options_.shard, environment_, &states_, &background_),
+      rebuilder_(&options_, &environment_, &states_, &background_, &checkpointer_),
       reader_(environment_.clock, &states_, &payload_indexer_),
       directory_(std::move(directory)) {}
 
@@ -327,7 +347,12 @@ StatusOr<Command> Shard::Decode(const CommittedEntry& entry) const {
 StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
                                                      std::span<const CommittedEntry> entries) {
   WriteStage stage(*state.store, *state.index, state.store_state);
-  StatusOr<std::vector<ApplyResult>> results = StageBatch(state, entries, &stage);
+  DescriptionPtr needed;
+  StatusOr<std::vector<ApplyResult>> results = StageBatch(state, entries, &stage, &needed);
+  if (needed != nullptr) {
+    VECTRON_RETURN_IF_ERROR(states_.ChangeDescription(std::move(needed), options_, environment_));
+    return results;
+  }
   turn_work_ += stage.work_used();
   Status status = results.status();
   // Reserve space first, because the index update must not fail once the store is written.
@@ -353,7 +378,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
 
 StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
                                                      std::span<const CommittedEntry> entries,
-                                                     WriteStage* stage) {
+                                                     WriteStage* stage, DescriptionPtr* needed) {
   std::vector<ApplyResult> results;
   std::vector<consensus::SessionChange> session_changes;
   for (const CommittedEntry& entry : entries) {
@@ -369,6 +394,11 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
     }
     VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
     if (command.header.description != nullptr) state.is_described_in_log = true;
+    if (DescriptionPtr next = DescriptionNeededBy(command, entry.index, *state.store->description(), stage->state())) {
+      if (!results.empty()) break;
+      *needed = std::move(next);
+      return results;
+    }
     if (!command.op.has_value()) {
       command.fence.has_value() ? stage->RaiseFence(*command.fence) : stage->Mark(entry.index);
       results.emplace_back(EncodeOutcome(0));

@@ -26,6 +26,7 @@
 #include "shard/checkpointer.h"
 #include "shard/description.h"
 #include "shard/garbage.h"
+#include "shard/index_rebuilder.h"
 #include "shard/payload_indexer.h"
 #include "shard/shard_options.h"
 #include "shard/shard_reader.h"
@@ -56,6 +57,7 @@ class WriteStage;
 // - StateHolder: the current ShardState (store and indexes), the read epochs and the apply mutex.
 // - ShardReader: search, get, scroll, count and aggregation.
 // - PayloadIndexer: builds the payload indexes and prepares filters.
+// - IndexRebuilder: rebuilds vector indexes whose settings have changed.
 // - Checkpointer: flushes the store and checkpoints the vector index.
 // - BackgroundRunner: runs one background task at a time.
 //
@@ -179,6 +181,13 @@ class Shard : public consensus::StateMachine {
   bool HasPayloadIndexes(const FilterRef& filter) const;
   // Returns the number of points that must still be read to build the indexes for `filter`.
   uint64_t CountUnindexedPayloads(const FilterRef& filter) const;
+  // Rebuilds, in the background, the vector indexes whose settings differ from those in `wanted`.
+  // Call about once a second; it is cheap if the indexes are up to date.
+  void SyncVectorIndexes(const std::vector<VectorConfig>& wanted) { rebuilder_.Sync(wanted); }
+  // Returns the number of vectors that these rebuilds have yet to index.
+  uint64_t CountVectorsToRebuild(const std::vector<VectorConfig>& wanted) const {
+    return rebuilder_.CountRemaining(wanted);
+  }
   struct ScrubProgress {
     uint64_t read_bytes = 0;
     bool is_last = false;  // The pass is complete. The next call starts a new one.
@@ -229,12 +238,14 @@ class Shard : public consensus::StateMachine {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   StatusOr<Command> Decode(const consensus::CommittedEntry& entry) const;
   Status CheckRouteIn(const ShardState& state, uint64_t range_version) const;
-  // Applies as many entries as fit in one write batch and returns their results.
+  // Applies as many entries as fit in one write batch and returns their results. If the first entry
+  // needs another description, only installs that, which replaces the state, and returns none.
   StatusOr<std::vector<consensus::ApplyResult>> ApplyBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
+  // Stages nothing and sets `*needed` if the first entry needs another description.
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
-      ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage)
+      ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage, DescriptionPtr* needed)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Reserves disk space for the vectors that `stage` adds to the index.
   static Status ReserveDiskSpace(ShardState& state, const WriteStage& stage);
@@ -262,6 +273,7 @@ class Shard : public consensus::StateMachine {
   BackgroundRunner background_;
   Checkpointer checkpointer_;
   PayloadIndexer payload_indexer_;
+  IndexRebuilder rebuilder_;
   const ShardReader reader_;
 
   StateDirectory directory_ ABSL_GUARDED_BY(states_.apply_mutex());

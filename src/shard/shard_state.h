@@ -121,6 +121,10 @@ struct ShardState {
 
   IdSetVersions id_sets;  // Refers to the version numbers in `columns`.
 
+  // The next key that IndexRebuilder copies, or nullopt if it has copied all. Guarded by
+  // StateHolder::apply_mutex().
+  std::optional<std::string> rebuild_cursor;
+
   // Written under StateHolder::apply_mutex(). May be read without it.
   std::atomic<uint64_t> store_applied{0};
   // Like store_applied, but advanced before the store is written, so it is an upper bound on the

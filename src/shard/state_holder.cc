@@ -3,6 +3,7 @@
 #include <chrono>
 #include <cstdint>
 #include <utility>
+#include <vector>
 
 #include "base/clock.h"
 #include "shard/shard_state.h"
@@ -31,8 +32,50 @@ std::shared_ptr<ShardState> StateHolder::Swap(std::shared_ptr<ShardState> next) 
   // After two epochs, no reader can still be using the old state.
   const uint64_t epoch = epochs_.Epoch();
   while (epochs_.TryAdvance() < epoch + 2) SleepUntil(SystemClock().Now() + kEpochPollPeriod);
-  old->store->database().CancelManualCompactions();
+  storage::Database& database = old->store->database();
+  if (&database != &Current().store->database()) database.CancelManualCompactions();
   return old;
+}
+
+Status StateHolder::ChangeDescription(DescriptionPtr description, const ShardOptions& options,
+                                      const ShardEnvironment& environment) {
+  const std::shared_ptr<ShardState> old = Shared();
+  storage::Database& database = old->store->database();
+  VECTRON_RETURN_IF_ERROR(database.CreateMissingFamilies());
+  storage::WriteBatch batch(database);
+  const auto next = std::make_shared<ShardState>(
+      old->path, old->store->WithDescription(std::move(description), &batch), options,
+      environment.memory, environment.clock->Now());
+  const Schema& schema = next->store->schema();
+  VECTRON_ASSIGN_OR_RETURN(next->index, old->index->Derive(schema, {old->path, environment.memory}));
+  StoreState stored = old->store_state;
+  for (size_t number = 0; number < old->store->schema().size(); ++number) {
+    if (old->store->schema().IsKeptIn(schema, number)) continue;
+    stored.garbage.vector_count += old->index->Stats(number).live_count;
+  }
+  Store::PutState(stored, &batch);
+  VECTRON_RETURN_IF_ERROR(database.Write(batch));
+
+  std::vector<StateHash> marks;
+  {
+    MutexLock lock(old->hash_mutex);
+    marks.assign(old->marks.begin(), old->marks.end());
+  }
+  next->Publish(stored, marks);
+  next->open_times = old->open_times;
+  next->replay_from = old->replay_from;
+  next->serveable_from = old->serveable_from;
+  next->sessions = std::move(old->sessions);
+  next->index_applied = old->index_applied.load();
+  next->checkpoint_applied = old->checkpoint_applied.load();
+  next->is_described_in_log = old->is_described_in_log.load();
+  next->checkpoint_policy.Request();
+  // Until the next checkpoint, a restart may need the memory of the previous indexes.
+  next->restart_reservation.Observe(old->index->MemoryBytes());
+  old->failure = MakeError(Reason::kUnavailable, "the shard's vectors changed during the operation");
+  Swap(next);
+  next->index->RetireIdsOf(*old->index);
+  return OkStatus();
 }
 
 }  // namespace vectron::shard

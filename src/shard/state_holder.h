@@ -5,6 +5,7 @@
 
 #include "base/mutex.h"
 #include "shard/read_epochs.h"
+#include "shard/shard_options.h"
 
 namespace vectron::shard {
 
@@ -32,6 +33,13 @@ class StateHolder {
   void Set(std::shared_ptr<ShardState> state);
   // Installs `next`. Returns the previous state once no read uses it.
   std::shared_ptr<ShardState> Swap(std::shared_ptr<ShardState> next)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
+
+  // Installs a state with the same data and another description, and stores that description. The
+  // indexes of unchanged vectors carry over. Operations that still hold the previous state fail
+  // with UNAVAILABLE. Changes nothing on failure. The index must be at the store's applied index.
+  Status ChangeDescription(DescriptionPtr description, const ShardOptions& options,
+                           const ShardEnvironment& environment)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
 
   // Held by Apply, and briefly by checkpoints, snapshots, compactions and filtered reads to get a

@@ -118,7 +118,7 @@ Status Store::ReadOrWriteMeta(const Options& options) {
     VECTRON_ASSIGN_OR_RETURN(description_, ReadDescription(number[0], options));
     is_current = number[0] == kStoreFormat;
   }
-  if (description_ != nullptr) schema_ = Schema(description_->vectors);
+  if (description_ != nullptr) schema_ = Schema(description_->vectors, description_->slots);
   if (is_current) return OkStatus();
 
   storage::WriteBatch batch(*database_);
@@ -148,6 +148,20 @@ StatusOr<DescriptionPtr> Store::ReadDescription(uint64_t format, const Options& 
   if (!stored.has_value()) return DescriptionPtr();
   VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(*stored));
   return std::make_shared<const Description>(std::move(description));
+}
+
+std::shared_ptr<Store> Store::WithDescription(DescriptionPtr description,
+                                              storage::WriteBatch* batch) const {
+  std::shared_ptr<Store> next(new Store());
+  next->database_ = database_;
+  next->schema_ = Schema(description->vectors, description->slots);
+  batch->Put(kMeta, kDescriptionKey, EncodeDescription(*description));
+  next->description_ = std::move(description);
+  for (size_t number = 0; number < schema_.size(); ++number) {
+    if (schema_.IsKeptIn(next->schema_, number)) continue;
+    batch->DeleteRange(kVectors, VectorKey(number, ""), VectorKey(number + 1, ""));
+  }
+  return next;
 }
 
 StatusOr<StoreState> Store::ReadState() const {
@@ -241,9 +255,10 @@ StatusOr<std::vector<NamedVector>> Store::ReadVectors(std::string_view key,
                                                       std::span<const std::string> names,
                                                       const storage::Snapshot* snapshot) const {
   std::vector<NamedVector> vectors;
+  const RecordHeader live = LiveHeader(header, schema_);
   for (size_t number = 0; number < schema_.size(); ++number) {
     const VectorConfig& config = schema_.vector(number);
-    if (!header.Has(number)) continue;
+    if (!live.Has(number)) continue;
     if (!names.empty() && std::find(names.begin(), names.end(), config.name) == names.end()) {
       continue;
     }
@@ -295,7 +310,10 @@ StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& check
     VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                              ReadVectors(it->key(), view->header, {}, snapshot.get()));
     RecordHeader header = view->header;
-    header.vectors_hash = HashVectors(vectors);
+    // The stored hash cannot be recomputed if it includes a removed vector.
+    if (LiveHeader(header, schema_).vector_mask == header.vector_mask) {
+      header.vectors_hash = HashVectors(vectors);
+    }
     const EncodedRecordHeader encoded = EncodeRecordHeader(header);
     record.assign(encoded.data(), encoded.size());
     record.append(view->payload);

@@ -69,6 +69,11 @@ class Store {
   storage::Database& database() { return *database_; }
   const storage::Database& database() const { return *database_; }
 
+  // Returns a store on the same database with another description, and adds to `batch` the writes
+  // that store the description and delete the values of removed vectors.
+  std::shared_ptr<Store> WithDescription(DescriptionPtr description,
+                                         storage::WriteBatch* batch) const;
+
   // Reads the current metadata.
   StatusOr<StoreState> ReadState() const;
   static void PutState(const StoreState& state, storage::WriteBatch* batch);
@@ -106,7 +111,7 @@ class Store {
   Status ReadOrWriteMeta(const Options& options);
   StatusOr<DescriptionPtr> ReadDescription(uint64_t format, const Options& options) const;
 
-  std::unique_ptr<storage::Database> database_;
+  std::shared_ptr<storage::Database> database_;
   // Constant after Open.
   DescriptionPtr description_;
   Schema schema_;

@@ -116,7 +116,8 @@ Status WriteStage::LoadRecordInfo(std::span<const size_t> positions) {
 
 bool WriteStage::MayBeStored(const Staged& point) const {
   if (point.record.is_known) return point.record.exists && !point.record.changed;
-  return state_.vectorless_count > 0 || index_.Contains(point.id);
+  // Points that lost their only vector to a schema change are not counted as vectorless.
+  return state_.vectorless_count > 0 || store_.schema().has_changed() || index_.Contains(point.id);
 }
 
 template <typename Visit>
@@ -384,7 +385,7 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_p
   }
   const auto write = [&](Staged& point, const std::optional<RecordView>& present) -> Status {
     const std::string payload(present->payload);  // copied because it may point into the batch
-    RecordHeader header = present->header;
+    RecordHeader header = LiveHeader(present->header, store_.schema());
     header.version = index.value();
     alter(point, &header);
     header.vectors_hash = HashVectors(point.vectors);
@@ -514,7 +515,13 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
     }
     written_bytes += payload->size();
     before.push_back(point.record);
-    RecordHeader header = present->header;
+    RecordHeader header = LiveHeader(present->header, store_.schema());
+    if (header.vector_mask != present->header.vector_mask) {
+      // The record predates a schema change, and thus this stage, so its vectors are in the store.
+      VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
+                               store_.ReadVectors(point.key, header, {}, nullptr));
+      header.vectors_hash = HashVectors(vectors);
+    }
     header.version = index.value();
     Put(point, header, *payload);
     ++changed_count;

@@ -70,6 +70,19 @@ Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
   return MakeError(Reason::kUnavailable, "the shard is committing a metadata change");
 }
 
+// Around a change of vectors, this node's map and the shard briefly disagree, and either may reject
+// a request that is valid for the gateway. Makes such an error retryable.
+Status RetryIfVectorsDiffer(Status status, const HostedShard& hosted) {
+  if (ReasonOf(status) != Reason::kInvalidArgument) return status;
+  const shard::DescriptionPtr description = hosted.shard->description();
+  const uint64_t applied = hosted.shard->fence().version();
+  if (description == nullptr || applied == hosted.info.fence.version()) return status;
+  if (shard::WithVectors(*description, hosted.collection->vectors, applied, UINT64_MAX) == *description) {
+    return status;
+  }
+  return MakeError(Reason::kUnavailable, "the shard is changing its vectors");
+}
+
 Status ValidateSearches(const CollectionConfig& config, const cluster::SearchRequest& request,
                         const Limits& limits) {
   if (request.queries.empty()) return InvalidArgument("a search needs at least one query");
@@ -252,7 +265,7 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
   if (!is_open) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
-  Status status = ValidateWrite(*(*hosted)->collection, request.op, limits_);
+  Status status = RetryIfVectorsDiffer(ValidateWrite(*(*hosted)->collection, request.op, limits_), **hosted);
   if (status.ok()) status = CheckRange(request.op, **hosted);
   if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));
@@ -431,8 +444,10 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
       if (!at.shard->fence().Admits(r.route.catalog)) return Fenced();
       // Validation is deferred to here because it is too slow for a network thread.
-      VECTRON_RETURN_IF_ERROR(validate(at, r));
-      return execute(at, r, index);
+      VECTRON_RETURN_IF_ERROR(RetryIfVectorsDiffer(validate(at, r), at));
+      StatusOr<Response> response = execute(at, r, index);
+      if (!response.ok()) return RetryIfVectorsDiffer(response.status(), at);
+      return response;
     });
   };
   bool is_small = IsSmall(request, *hosted->collection);
@@ -558,6 +573,9 @@ void RequestHandler::Count(cluster::CountRequest request, Callback<cluster::Coun
     }
     ShardStats stats = shard.Stats();
     stats.unindexed_payload_count = shard.CountUnindexedPayloads(hosted.index_filter);
+    const uint64_t rebuilding = shard.CountVectorsToRebuild(hosted.collection->vectors);
+    stats.unindexed_vector_count += rebuilding;
+    stats.indexed_vector_count -= std::min(stats.indexed_vector_count, rebuilding);
     if (!r.filter.empty()) {
       VECTRON_ASSIGN_OR_RETURN(stats.point_count, shard.Count(r.filter));
     }

@@ -87,6 +87,7 @@ bool ShardLifecycle::HasResumed() const {
 }
 
 void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
+  cluster_version_ = map.cluster_version;
   for (const auto& [name, collection] : map.collections) {
     auto config = std::make_shared<const CollectionConfig>(collection.config);
     const FilterRef index_filter = FilterOverIndexes(collection.payload_schema);
@@ -454,6 +455,11 @@ void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId successor) {
 std::string ShardLifecycle::cluster_id() const {
   MutexLock lock(mutex_);
   return cluster_id_;
+}
+
+ClusterVersion ShardLifecycle::cluster_version() const {
+  MutexLock lock(mutex_);
+  return cluster_version_;
 }
 
 uint64_t ShardLifecycle::map_version() const {

@@ -282,6 +282,7 @@ void WorkerImpl::MaintainShards() {
   for (const HostedShardPtr& hosted : shards) {
     hosted->shard->Tick();
     hosted->shard->SyncPayloadIndexes(hosted->index_filter);
+    hosted->shard->SyncVectorIndexes(hosted->collection->vectors);
     Status error = hosted->shard->CorruptionStatus();
     if (error.ok()) {
       const auto group = environment_.host->GetStatus(hosted->group());

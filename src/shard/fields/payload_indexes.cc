@@ -668,8 +668,9 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::Sample(
 
 FilterSubject SubjectOf(const PointId& id, const RecordView& record, const Schema& schema) {
   FilterSubject subject{&id, record.payload, {}};
+  const RecordHeader live = LiveHeader(record.header, schema);
   for (size_t number = 0; number < schema.size(); ++number) {
-    if (record.header.Has(number)) subject.vector_names.push_back(schema.vector(number).name);
+    if (live.Has(number)) subject.vector_names.push_back(schema.vector(number).name);
   }
   return subject;
 }

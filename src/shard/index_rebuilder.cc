@@ -1,0 +1,159 @@
+#include "shard/index_rebuilder.h"
+
+#include <algorithm>
+#include <chrono>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "base/logging.h"
+#include "shard/record.h"
+#include "shard/shard_state.h"
+
+namespace vectron::shard {
+namespace {
+
+// Bounds one background task, so that the shard's checkpoints are not held up.
+constexpr std::chrono::milliseconds kRebuildSlice{500};
+// Lets a waiting write take the apply mutex between batches.
+constexpr std::chrono::microseconds kRebuildPause{200};
+constexpr size_t kRebuildBatchCount = 128;
+// Under constant writes, the new index always has a few unindexed vectors.
+constexpr uint64_t kRebuildBacklogMax = 1'000;
+
+// Returns the settings that vector `number` must be rebuilt with, if any.
+std::optional<VectorConfig> RebuildTarget(const Schema& schema, size_t number,
+                                          const std::vector<VectorConfig>& wanted) {
+  const VectorConfig& current = schema.vector(number);
+  const VectorConfig* const target = VectorNamed(wanted, current.name);
+  if (target == nullptr || !IsSameVectorSpace(current, *target)) return std::nullopt;
+  VectorConfig config = WithIndexSettings(current, *target);
+  if (config == current) return std::nullopt;
+  return config;
+}
+
+// Returns the number of the first vector that must be rebuilt, or schema.size().
+size_t FirstOutdated(const Schema& schema, const std::vector<VectorConfig>& wanted) {
+  size_t number = 0;
+  while (number < schema.size() && !RebuildTarget(schema, number, wanted).has_value()) ++number;
+  return number;
+}
+
+// Copies the next stored vectors into the second index. Requires the apply mutex.
+Status CopyRebuildBatch(ShardState& state, size_t number) {
+  storage::IterateOptions options;
+  options.read.fill_cache = false;
+  options.lower = *state.rebuild_cursor;
+  options.upper = VectorKey(number + 1, "");
+  const auto it = state.store->database().NewIterator(Store::kVectors, std::move(options));
+  it->SeekToFirst();
+  for (size_t count = 0; it->Valid() && count < kRebuildBatchCount; it->Next(), ++count) {
+    VECTRON_ASSIGN_OR_RETURN(const PointId id, PointId::FromKey(it->key().substr(1)));
+    VECTRON_ASSIGN_OR_RETURN(const NamedVector vector,
+                             DecodeVector(state.store->schema().vector(number), it->value()));
+    VECTRON_RETURN_IF_ERROR(state.index->CopyToRebuild(id, vector));
+  }
+  VECTRON_RETURN_IF_ERROR(it->status());
+  state.rebuild_cursor.reset();
+  if (it->Valid()) state.rebuild_cursor.emplace(it->key());
+  return OkStatus();
+}
+
+}  // namespace
+
+void IndexRebuilder::Sync(const std::vector<VectorConfig>& wanted) {
+  const std::shared_ptr<ShardState> state = states_.Shared();
+  const Schema& schema = state->store->schema();
+  if (FirstOutdated(schema, wanted) == schema.size() &&
+      !state->index->rebuild_progress().has_value()) {
+    return;
+  }
+  background_.Start([this, wanted] { Run(wanted); }, environment_.background);
+}
+
+uint64_t IndexRebuilder::CountRemaining(const std::vector<VectorConfig>& wanted) const {
+  const auto guard = states_.Enter();
+  const ShardState& state = states_.Current();
+  uint64_t count = 0;
+  for (size_t number = 0; number < state.store->schema().size(); ++number) {
+    const std::optional<VectorConfig> target = RebuildTarget(state.store->schema(), number, wanted);
+    if (!target.has_value()) continue;
+    const uint64_t total = state.index->Stats(number).live_count;
+    if (total == 0) continue;
+    uint64_t linked = 0;
+    const auto progress = state.index->rebuild_progress();
+    if (progress.has_value() && progress->config == *target) {
+      const index::IndexStats& stats = progress->stats;
+      linked = stats.live_count - std::min(stats.live_count, stats.unindexed_vector_count);
+    }
+    count += total - std::min(total - 1, linked);  // at least 1 until the switch
+  }
+  return count;
+}
+
+void IndexRebuilder::Run(const std::vector<VectorConfig>& wanted) {
+  const Deadline deadline = SystemClock().Now() + kRebuildSlice;
+  StatusOr<Step> step = Advance(wanted);
+  while (step.ok() && *step == Step::kCopied && SystemClock().Now() < deadline) {
+    SleepUntil(SystemClock().Now() + kRebuildPause);
+    step = Advance(wanted);
+  }
+  Status status = step.status();
+  // Until this checkpoint exists, a restart may have to build all indexes from the store.
+  if (step.ok() && *step == Step::kSwitched) {
+    status = checkpointer_.Checkpoint(CheckpointRule::kAlways);
+  }
+  if (!std::exchange(has_warned_, !status.ok()) && !status.ok()) {
+    VECTRON_LOG_WARN("shard {}: rebuilding a vector index: {}; will retry", options_.shard.value(),
+                     status.ToString());
+  }
+}
+
+StatusOr<IndexRebuilder::Step> IndexRebuilder::Advance(const std::vector<VectorConfig>& wanted) {
+  MutexLock lock(states_.apply_mutex());
+  const std::shared_ptr<ShardState> state = states_.Shared();
+  if (!state->failure.ok() || !state->CheckServeable().ok()) return Step::kWaiting;
+  const Schema& schema = state->store->schema();
+  const size_t number = FirstOutdated(schema, wanted);
+  if (number == schema.size()) {
+    state->index->CancelRebuild();  // the settings were changed back
+    return Step::kWaiting;
+  }
+  const VectorConfig config = *RebuildTarget(schema, number, wanted);
+  const auto progress = state->index->rebuild_progress();
+  if (!progress.has_value() || progress->config != config) {
+    VECTRON_RETURN_IF_ERROR(Begin(*state, number, config));
+    return Step::kCopied;
+  }
+  if (state->rebuild_cursor.has_value()) {
+    Status status = environment_.memory != nullptr ? environment_.memory->CheckGrowth(0) : OkStatus();
+    if (status.ok()) status = state->RecordIfCorrupt(CopyRebuildBatch(*state, number));
+    if (status.ok()) return Step::kCopied;
+    state->index->CancelRebuild();
+    return status;
+  }
+  if (progress->stats.unindexed_vector_count > kRebuildBacklogMax) return Step::kWaiting;
+  Description description = *state->store->description();
+  description.vectors[number] = config;
+  VECTRON_RETURN_IF_ERROR(states_.ChangeDescription(
+      std::make_shared<const Description>(std::move(description)), options_, environment_));
+  VECTRON_LOG_INFO("shard {}: rebuilt the index of vector \"{}\"", options_.shard.value(),
+                   config.name);
+  return Step::kSwitched;
+}
+
+Status IndexRebuilder::Begin(ShardState& state, size_t number, const VectorConfig& config) const {
+  state.index->CancelRebuild();
+  if (environment_.memory != nullptr) {
+    // Per vector: the values, the codes, the links of layer 0, and the label and id table entry.
+    const uint64_t bytes_each = (config.on_disk ? 0 : config.dimension * sizeof(float)) +
+                                (config.quantization == Quantization::kSq8 ? config.dimension : 0) +
+                                2 * config.hnsw.m * sizeof(index::Slot) + 32;
+    VECTRON_RETURN_IF_ERROR(
+        environment_.memory->CheckGrowth(state.index->Stats(number).live_count * bytes_each));
+  }
+  state.rebuild_cursor = VectorKey(number, "");
+  return state.index->BeginRebuild(number, config, {state.path, environment_.memory});
+}
+
+}  // namespace vectron::shard

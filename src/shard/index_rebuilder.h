@@ -1,0 +1,55 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+#include "base/error.h"
+#include "model/collection.h"
+#include "shard/background_runner.h"
+#include "shard/checkpointer.h"
+#include "shard/shard_options.h"
+#include "shard/state_holder.h"
+
+namespace vectron::shard {
+
+// Rebuilds the vector indexes whose settings differ from the collection's, one at a time (ADR 67).
+// It copies the stored vectors into a second index, which also receives all writes, and switches
+// once the index threads have linked it. Searches use the old index until then.
+//
+// A rebuild is local to the replica and changes no replicated state. It starts only if both indexes
+// fit in memory, and it starts over after a restart, an error or a change of vectors.
+//
+// Thread-safe. It holds the apply mutex for one small batch at a time.
+class IndexRebuilder {
+ public:
+  // All arguments must outlive this object. Stop `background` before destroying it.
+  IndexRebuilder(const ShardOptions* options, const ShardEnvironment* environment,
+                 StateHolder* states, BackgroundRunner* background, Checkpointer* checkpointer)
+      : options_(*options),
+        environment_(*environment),
+        states_(*states),
+        background_(*background),
+        checkpointer_(*checkpointer) {}
+
+  // Continues the work towards `wanted` in the background, for a fraction of a second.
+  void Sync(const std::vector<VectorConfig>& wanted);
+  // Returns the number of vectors that are not yet in an index with the wanted settings.
+  uint64_t CountRemaining(const std::vector<VectorConfig>& wanted) const;
+
+ private:
+  enum class Step { kCopied, kWaiting, kSwitched };
+
+  void Run(const std::vector<VectorConfig>& wanted);
+  StatusOr<Step> Advance(const std::vector<VectorConfig>& wanted);
+  Status Begin(ShardState& state, size_t number, const VectorConfig& config) const;
+
+  const ShardOptions& options_;
+  const ShardEnvironment& environment_;
+  StateHolder& states_;
+  BackgroundRunner& background_;
+  Checkpointer& checkpointer_;
+  bool has_warned_ = false;  // Used only by the background task.
+};
+
+}  // namespace vectron::shard
