@@ -335,6 +335,8 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   info.id = catalog->next_collection;
   catalog->next_collection = CollectionId(info.id.value() + 1);
   info.config = command.config;
+  // A restored configuration has the map versions of another collection.
+  for (VectorConfig& vector : info.config.vectors) vector.added_version = 0;
   info.attributes = command.attributes;
   info.config.shard_count = static_cast<uint32_t>(command.placements.size());
   info.created_at_ms = time_ms;

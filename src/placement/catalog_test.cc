@@ -299,14 +299,23 @@ TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
     return ReasonFor({1, ChangeSettings{to, other}}, &catalog) == Reason::kInvalidArgument;
   };
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].dimension = 3; }));
-  EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].hnsw.m = 5; }));
-  EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors.clear(); }));
+  EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].kind = VectorKind::kMulti; }));
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.shard_count = 9; }));
   EXPECT_TRUE(is_rejected([](auto* other) { other->attributes.metadata = "[]"; }));
   cluster::CollectionSettings missing = to;
   missing.config.name = "b";
   EXPECT_EQ(ReasonFor({1, ChangeSettings{missing, missing}}, &catalog),
             Reason::kCollectionNotFound);
+
+  cluster::CollectionSettings added = to;
+  added.config.vectors[0].hnsw.m = 5;
+  added.config.vectors.push_back({.name = "new", .dimension = 3});
+  catalog.cluster_version = 1;
+  EXPECT_EQ(ReasonFor({1, ChangeSettings{to, added}}, &catalog), Reason::kUnsupported);
+  catalog.cluster_version = feature::kVectorChanges.since;
+  const uint64_t added_version = Must({1, ChangeSettings{to, added}}, &catalog).map_version;
+  added.config.vectors.back().added_version = added_version;
+  EXPECT_EQ(catalog.collections.at("a").config, added.config);
 }
 
 TEST(CatalogTest, AliasChangesAreAtomic) {

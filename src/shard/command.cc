@@ -160,7 +160,7 @@ std::string EncodeDescriptionCommand(const DescriptionPtr& description) {
 }
 
 std::string EncodeFenceCommand(const Fence& fence, const Description& description,
- const std::vector<VectorConfig>* wanted_vectors) {
+                               const std::vector<VectorConfig>* wanted_vectors) {
   pb::ShardCommand command;
   EncodeDescription(description, command.mutable_description());
   command.mutable_fence()->set_by_name(fence.by_name);
@@ -222,7 +222,8 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
     decoded.fence = Fence{message->fence().by_name(), message->fence().by_alias()};
   }
   if (message->has_wanted_vectors()) {
-    VECTRON_ASSIGN_OR_RETURN(decoded.wanted_vectors, DecodeWantedVectors(message->wanted_vectors()));
+    VECTRON_ASSIGN_OR_RETURN(decoded.wanted_vectors,
+                             DecodeWantedVectors(message->wanted_vectors()));
   }
   if (message->has_description()) {
     VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(message->description()));

@@ -168,7 +168,9 @@ bool Compaction::DoIndexWork(size_t count_max) {
 
 Status Compaction::CheckActive() const {
   if (states_.Shared() != state_) {
-    return MakeError(Reason::kUnavailable, "the replica restored a snapshot or changed its vectors during the compaction");
+    return MakeError(
+        Reason::kUnavailable,
+        "the replica restored a snapshot or changed its vectors during the compaction");
   }
   return *cancelled_ ? MakeError(Reason::kCancelled, "the compaction was cancelled") : OkStatus();
 }

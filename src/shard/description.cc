@@ -93,7 +93,11 @@ StatusOr<Description> DecodeDescription(const pb::ShardDescription& message) {
     }
     live.clear();
     for (size_t number = 0; number < description.slots.size(); ++number) {
-      if (!description.slots[number].is_vacant) live.push_back(description.vectors[number]);
+      if (description.slots[number].is_vacant) {
+        description.vectors[number] = VacantConfig();
+      } else {
+        live.push_back(description.vectors[number]);
+      }
     }
   }
   const Status valid = ValidateVectorConfigs(live);

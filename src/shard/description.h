@@ -19,12 +19,12 @@ namespace vectron::shard {
 
 // A shard's vector schema and hash range. It is part of the replicated state: initial replicas are
 // created with it, and later ones read it from the log or a snapshot, never from the current
-// cluster map. Only the index settings of its vectors are local: they describe the indexes that this
-// replica has built (see IndexRebuilder).
+// cluster map. Only the index settings of its vectors are local: they describe the indexes that
+// this replica has built (see IndexRebuilder).
 struct Description {
-  std::vector<VectorConfig> vectors;  // A vector's position is its number in storage keys.
-  HashRange range;                    // Range of point id hashes.
-  uint64_t version = 1;               // Version of the range (Epoch::version).
+  std::vector<VectorConfig> vectors;   // A vector's position is its number in storage keys.
+  HashRange range;                     // Range of point id hashes.
+  uint64_t version = 1;                // Version of the range (Epoch::version).
   std::vector<VectorSlot> slots = {};  // Empty until a vector is added or removed.
 
   bool operator==(const Description&) const = default;

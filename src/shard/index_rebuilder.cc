@@ -126,7 +126,8 @@ StatusOr<IndexRebuilder::Step> IndexRebuilder::Advance(const std::vector<VectorC
     return Step::kCopied;
   }
   if (state->rebuild_cursor.has_value()) {
-    Status status = environment_.memory != nullptr ? environment_.memory->CheckGrowth(0) : OkStatus();
+    Status status =
+        environment_.memory != nullptr ? environment_.memory->CheckGrowth(0) : OkStatus();
     if (status.ok()) status = state->RecordIfCorrupt(CopyRebuildBatch(*state, number));
     if (status.ok()) return Step::kCopied;
     state->index->CancelRebuild();

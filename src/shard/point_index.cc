@@ -28,7 +28,8 @@ std::string FileOf(size_t number, const Schema& schema) {
   const std::string_view kind = config.is_sparse()  ? "sparse"
                                 : config.is_multi() ? "multi"
                                                     : "hnsw";
-  return since == 0 ? fmt::format("{}.{}", number, kind) : fmt::format("{}-{}.{}", number, since, kind);
+  return since == 0 ? fmt::format("{}.{}", number, kind)
+                    : fmt::format("{}-{}.{}", number, since, kind);
 }
 
 const NamedVector* FindVector(std::span<const NamedVector> vectors, std::string_view name) {
@@ -488,6 +489,7 @@ bool PointIndex::DoWork(size_t count_max) {
   for (Field& field : fields_) {
     made_progress = field.index->DoWork(count_max) || made_progress;
   }
+  if (const auto second = rebuild()) made_progress |= second->field.index->DoWork(count_max);
   return made_progress;
 }
 

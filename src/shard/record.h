@@ -27,8 +27,8 @@ struct RecordHeader {
   bool Has(size_t number) const { return (vector_mask >> number & 1) != 0; }
 };
 
-// Returns `header` without the vectors that were removed from `schema` after the record was written.
-// Removing a vector rewrites no records, so `vectors_hash` may still include it.
+// Returns `header` without the vectors that were removed from `schema` after the record was
+// written. Removing a vector rewrites no records, so `vectors_hash` may still include it.
 inline RecordHeader LiveHeader(RecordHeader header, const Schema& schema) {
   header.vector_mask = schema.LiveMask(header.vector_mask, header.version);
   return header;

@@ -252,6 +252,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
         unreported_results_[LogIndex(index++)] = std::move(result);
       return batch_results.status();
     }
+    if (batch_results->empty()) state = states_.Shared();  // the description has changed
     entries = entries.subspan(batch_results->size());
     std::move(batch_results->begin(), batch_results->end(), std::back_inserter(results));
   }
@@ -394,7 +395,8 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
     }
     VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
     if (command.header.description != nullptr) state.is_described_in_log = true;
-    if (DescriptionPtr next = DescriptionNeededBy(command, entry.index, *state.store->description(), stage->state())) {
+    if (DescriptionPtr next = DescriptionNeededBy(command, entry.index, *state.store->description(),
+                                                  stage->state())) {
       if (!results.empty()) break;
       *needed = std::move(next);
       return results;

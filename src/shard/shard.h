@@ -245,8 +245,8 @@ class Shard : public consensus::StateMachine {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Stages nothing and sets `*needed` if the first entry needs another description.
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
-      ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage, DescriptionPtr* needed)
-      ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
+      ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage,
+      DescriptionPtr* needed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Reserves disk space for the vectors that `stage` adds to the index.
   static Status ReserveDiskSpace(ShardState& state, const WriteStage& stage);
   // Returns MEMORY_FULL if the sparse vectors in `stage` would take the process over its limit.

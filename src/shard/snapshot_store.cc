@@ -21,13 +21,18 @@ constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
 // The most that any configuration of a server accepts.
 constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
 
-// Clears the settings that a collection may change after its shards were created.
-Description WithoutMutableSettings(Description description) {
-  for (VectorConfig& vector : description.vectors) {
-    vector.hnsw.ef_search = 0;
-    vector.idf_weighting = false;
+// Vectors are matched by name, because removals leave gaps in their numbers.
+bool MatchesCollection(const Store& store, const Description& expected) {
+  const Description& stored = *store.description();
+  size_t count = 0;
+  for (size_t number = 0; number < store.schema().size(); ++number) {
+    if (store.schema().slot(number).is_vacant) continue;
+    const VectorConfig* const wanted = VectorNamed(expected.vectors, stored.vectors[number].name);
+    if (wanted == nullptr || !IsSameVectorSpace(*wanted, stored.vectors[number])) return false;
+    ++count;
   }
-  return description;
+  return count == expected.vectors.size() && stored.range == expected.range &&
+         stored.version == expected.version;
 }
 
 // Code that reads a shard relies on its vectors having been validated when they were written.
@@ -39,7 +44,9 @@ Status CheckStoredVectors(const Store& store) {
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     const size_t number =
         it->key().empty() ? store.schema().size() : static_cast<unsigned char>(it->key().front());
-    if (number >= store.schema().size()) return Corruption("a vector is not in the shard's schema");
+    if (number >= store.schema().size() || store.schema().slot(number).is_vacant) {
+      return Corruption("a vector is not in the shard's schema");
+    }
     VECTRON_ASSIGN_OR_RETURN(const NamedVector vector,
                              DecodeVector(store.schema().vector(number), it->value()));
     if (!std::all_of(vector.values.begin(), vector.values.end(),
@@ -65,8 +72,7 @@ StatusOr<std::unique_ptr<SnapshotStore>> SnapshotStore::Open(
   options.write_buffer_bytes = 1 << 20;
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
                            Store::Open(options, std::move(resources)));
-  if (store->description() == nullptr ||
-      WithoutMutableSettings(*store->description()) != WithoutMutableSettings(expected)) {
+  if (store->description() == nullptr || !MatchesCollection(*store, expected)) {
     return Corruption("the shard's vectors or hash range differ from those of its collection");
   }
   return std::unique_ptr<SnapshotStore>(new SnapshotStore(std::move(store)));
@@ -76,6 +82,10 @@ Status SnapshotStore::PrepareForImport() {
   VECTRON_ASSIGN_OR_RETURN(StoreState state, store_->ReadState());
   if (state.applied() == LogIndex() || state.applied() > kImportedIndexMax) {
     return Corruption(fmt::format("the shard's log index {} is invalid", state.applied().value()));
+  }
+  for (const VectorSlot& slot : store_->description()->slots) {
+    // A description is stored just before the entry that changes it.
+    if (slot.since > state.applied().value() + 1) return Corruption("a vector slot is invalid");
   }
   VECTRON_RETURN_IF_ERROR(
       ForEachRecord([&](const PointId& id, std::string_view, const RecordView& record) {

@@ -47,7 +47,8 @@ Status StateHolder::ChangeDescription(DescriptionPtr description, const ShardOpt
       old->path, old->store->WithDescription(std::move(description), &batch), options,
       environment.memory, environment.clock->Now());
   const Schema& schema = next->store->schema();
-  VECTRON_ASSIGN_OR_RETURN(next->index, old->index->Derive(schema, {old->path, environment.memory}));
+  VECTRON_ASSIGN_OR_RETURN(next->index,
+                           old->index->Derive(schema, {old->path, environment.memory}));
   StoreState stored = old->store_state;
   for (size_t number = 0; number < old->store->schema().size(); ++number) {
     if (old->store->schema().IsKeptIn(schema, number)) continue;
@@ -72,7 +73,8 @@ Status StateHolder::ChangeDescription(DescriptionPtr description, const ShardOpt
   next->checkpoint_policy.Request();
   // Until the next checkpoint, a restart may need the memory of the previous indexes.
   next->restart_reservation.Observe(old->index->MemoryBytes());
-  old->failure = MakeError(Reason::kUnavailable, "the shard's vectors changed during the operation");
+  old->failure =
+      MakeError(Reason::kUnavailable, "the shard's vectors changed during the operation");
   Swap(next);
   next->index->RetireIdsOf(*old->index);
   return OkStatus();

@@ -166,11 +166,15 @@ void ClusterLink::CommitFence(const HostedShard& hosted) {
   if (description == nullptr || !fencing_.insert(hosted.info.id).second) return;
   // Every change of vectors raises the fence. They are sent even if they match the description,
   // because the log may hold a change that this replica has not applied yet.
-  const bool may_change = IsEnabled(feature::kVectorChanges, environment_.lifecycle->cluster_version());
-  const std::vector<VectorConfig>* const vectors = may_change ? &hosted.collection->vectors : nullptr;
+  const bool may_change =
+      IsEnabled(feature::kVectorChanges, environment_.lifecycle->cluster_version());
+  const std::vector<VectorConfig>* const vectors =
+      may_change ? &hosted.collection->vectors : nullptr;
   environment_.host->Propose(
       hosted.group(),
-      {{}, shard::EncodeFenceCommand(hosted.info.fence, *description, vectors), DiskSpaceUse::kEssential},
+      {{},
+       shard::EncodeFenceCommand(hosted.info.fence, *description, vectors),
+       DiskSpaceUse::kEssential},
       environment_.clock->Now() + kCallTimeout,
       OnTimerThread([shard = hosted.info.id](ClusterLink& self, const auto& applied) {
         self.fencing_.erase(shard);

@@ -77,7 +77,8 @@ Status RetryIfVectorsDiffer(Status status, const HostedShard& hosted) {
   const shard::DescriptionPtr description = hosted.shard->description();
   const uint64_t applied = hosted.shard->fence().version();
   if (description == nullptr || applied == hosted.info.fence.version()) return status;
-  if (shard::WithVectors(*description, hosted.collection->vectors, applied, UINT64_MAX) == *description) {
+  if (shard::WithVectors(*description, hosted.collection->vectors, applied, UINT64_MAX) ==
+      *description) {
     return status;
   }
   return MakeError(Reason::kUnavailable, "the shard is changing its vectors");
@@ -265,7 +266,8 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
   if (!is_open) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
-  Status status = RetryIfVectorsDiffer(ValidateWrite(*(*hosted)->collection, request.op, limits_), **hosted);
+  Status status =
+      RetryIfVectorsDiffer(ValidateWrite(*(*hosted)->collection, request.op, limits_), **hosted);
   if (status.ok()) status = CheckRange(request.op, **hosted);
   if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));

@@ -68,6 +68,8 @@ REST_RULES = {
     "PUT ~": MANAGE,
     "PATCH ~": MANAGE,
     "DELETE ~": MANAGE,
+    "PUT ~/vectors/{vector_name}": MANAGE,
+    "DELETE ~/vectors/{vector_name}": MANAGE,
     "PUT ~/index": INDEX,
     "DELETE ~/index/{field_name}": INDEX,
     "GET ~/id-sets": READ_SHARED,

@@ -3,6 +3,7 @@
 #include <absl/container/flat_hash_map.h>
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <string_view>
 #include <utility>
 
@@ -365,12 +366,33 @@ StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& messag
 
 Status AlterSettings(const v1::ChangeCollectionRequest& request,
                      cluster::CollectionSettings* settings) {
+  if (static_cast<size_t>(std::max(request.add_vectors_size(), request.remove_vectors_size())) >
+      kVectorNamesMax) {
+    return InvalidArgument(
+        fmt::format("cannot add or remove more than {} vectors", kVectorNamesMax));
+  }
+  const auto& removed = request.remove_vectors();
+  for (const std::string& name : removed) RemoveVector(name, &settings->config);
+  for (const v1::VectorConfig& message : request.add_vectors()) {
+    if (std::find(removed.begin(), removed.end(), message.name()) != removed.end()) {
+      return InvalidArgument(fmt::format("vector '{}' is both added and removed", message.name()));
+    }
+    VECTRON_ASSIGN_OR_RETURN(VectorConfig added, ToVectorConfig(message));
+    VECTRON_RETURN_IF_ERROR(AddVector(std::move(added), &settings->config));
+  }
   for (const v1::ChangeCollectionRequest::Vector& change : request.vectors()) {
     VECTRON_RETURN_IF_ERROR(FindVectorConfig(settings->config, change.name()).status());
     for (VectorConfig& vector : settings->config.vectors) {
       if (vector.name != change.name()) continue;
       if (change.has_ef_search()) vector.hnsw.ef_search = change.ef_search();
       if (change.has_idf_weighting()) vector.idf_weighting = change.idf_weighting();
+      if (change.has_on_disk()) vector.on_disk = change.on_disk();
+      if (vector.is_sparse()) continue;
+      if (change.has_m()) vector.hnsw.m = change.m();
+      if (change.has_ef_construction()) vector.hnsw.ef_construction = change.ef_construction();
+      if (change.quantization() != v1::QUANTIZATION_UNSPECIFIED) {
+        VECTRON_ASSIGN_OR_RETURN(vector.quantization, ToQuantization(change.quantization()));
+      }
     }
   }
   if (request.has_metadata()) settings->attributes.metadata = request.metadata();

@@ -91,6 +91,29 @@ Callback<uint64_t> SendCompletedCallback(const CallPtr& call) {
   return Then<uint64_t>(call, [call](uint64_t map_version) { SendCompleted(call, map_version); });
 }
 
+void CreateVectorName(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
+                         ParseCallOptions(*call, kWriteParams, context.default_timeout));
+  const auto add = [name = std::string(call->param(1)), body = std::string(call->request().body)](
+                       cluster::CollectionSettings* settings) -> Status {
+    VECTRON_ASSIGN_OR_RETURN(VectorConfig vector, ParseCreateVector(name, body, settings->config));
+    return AddVector(std::move(vector), &settings->config);
+  };
+  gateway::ChangeSettings(call->session(), call->param(0), add, options.deadline,
+                          SendCompletedCallback(call));
+}
+
+void DeleteVectorName(const RestContext& context, const CallPtr& call) {
+  VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
+                         ParseCallOptions(*call, kWriteParams, context.default_timeout));
+  const auto remove = [name = std::string(call->param(1))](cluster::CollectionSettings* settings) {
+    RemoveVector(name, &settings->config);
+    return OkStatus();
+  };
+  gateway::ChangeSettings(call->session(), call->param(0), remove, options.deadline,
+                          SendCompletedCallback(call));
+}
+
 void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
@@ -142,6 +165,10 @@ void AddCollectionRoutes(const RestContext& context, Router* router) {
   add("PATCH", "/collections/{collection_name}", RouteBody::kJson, UpdateCollection);
   add("DELETE", "/collections/{collection_name}", RouteBody::kNone, DropCollection);
   add("GET", "/collections/{collection_name}/exists", RouteBody::kNone, CollectionExists);
+  add("PUT", "/collections/{collection_name}/vectors/{vector_name}", RouteBody::kJson,
+      CreateVectorName);
+  add("DELETE", "/collections/{collection_name}/vectors/{vector_name}", RouteBody::kNone,
+      DeleteVectorName);
   add("PUT", "/collections/{collection_name}/index", RouteBody::kJson, CreateFieldIndex);
   add("DELETE", "/collections/{collection_name}/index/{field_name}", RouteBody::kNone,
       DeleteFieldIndex);

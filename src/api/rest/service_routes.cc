@@ -59,8 +59,6 @@ void AddUnsupportedRoutes(Router* router) {
       {"GET", "/collections/{collection_name}/shards/{shard_id}/snapshots"},
       {"POST", "/collections/{collection_name}/shards/{shard_id}/snapshots"},
       {"GET", "/collections/{collection_name}/optimizations"},
-      {"PUT", "/collections/{collection_name}/vectors/{vector_name}"},
-      {"DELETE", "/collections/{collection_name}/vectors/{vector_name}"},
       {"POST", "/cluster/recover"},
       {"DELETE", "/cluster/peer/{peer_id}"},
       {"PUT", "/collections/{collection_name}/shards"},

@@ -33,7 +33,6 @@ TEST_F(SettingsRoutesTest, PatchChangesOnlyTheGivenSettings) {
   EXPECT_THAT(Info(), HasSubstr(R"("words":{"index":{"on_disk":true}})"));
   Change(R"({"params":{"replication_factor":3,"on_disk_payload":false}})");
   EXPECT_THAT(Info(), HasSubstr(R"("replication_factor":3)"));
-  // Repeating the current value of an immutable setting is allowed.
   Change(R"({"vectors":{"a":{"hnsw_config":{"m":16}}},"hnsw_config":{"ef_construct":200}})");
 }
 
@@ -100,14 +99,28 @@ TEST_F(SettingsRoutesTest, StrictModeLimitsPersistUntilOverwritten) {
                                 R"("search_allow_exact":false})"));
 }
 
-TEST_F(SettingsRoutesTest, RejectsChangesToImmutableSettings) {
-  EXPECT_THAT(PatchError(R"({"vectors":{"a":{"hnsw_config":{"m":32}}}})"),
-              HasSubstr("400 changing hnsw_config.m is not supported (vector 'a')"));
-  EXPECT_THAT(PatchError(R"({"hnsw_config":{"ef_construct":100}})"),
-              HasSubstr("changing hnsw_config.ef_construct"));
-  EXPECT_THAT(PatchError(R"({"quantization_config":"Disabled"})"),
-              HasSubstr("changing quantization_config"));
-  EXPECT_THAT(PatchError(R"({"vectors":{"a":{"on_disk":true}}})"), HasSubstr("changing on_disk"));
+TEST_F(SettingsRoutesTest, PatchChangesIndexSettings) {
+  Change(R"({"hnsw_config":{"m":8,"ef_construct":50},)"
+         R"("vectors":{"a":{"hnsw_config":{"m":32},"on_disk":true}}})");
+  EXPECT_THAT(Info(), HasSubstr(R"("hnsw_config":{"m":32,"ef_construct":50,)"));
+  EXPECT_THAT(Info(), HasSubstr(R"("on_disk":true)"));
+}
+
+TEST_F(SettingsRoutesTest, AddsAndRemovesVectors) {
+  const std::string path = "/collections/c/vectors/b";
+  const std::string body = R"({"dense":{"size":3,"distance":"Dot"}})";
+  EXPECT_THAT(Result("PUT", path, body), HasSubstr("completed"));
+  EXPECT_THAT(Result("PUT", path, body), HasSubstr("completed"));
+  EXPECT_THAT(Info(), HasSubstr(R"("b":{"size":3,"distance":"Dot"})"));
+  EXPECT_THAT(Error("PUT", path, R"({"sparse":{}})"), HasSubstr("already exists"));
+  EXPECT_THAT(Error("PUT", path, "{}"), HasSubstr("exactly one"));
+  EXPECT_THAT(Result("DELETE", path), HasSubstr("completed"));
+  EXPECT_THAT(Info(), Not(HasSubstr(R"("b":)")));
+  Result("PUT", path, R"({"sparse":{"modifier":"idf"}})");
+  EXPECT_THAT(Info(), HasSubstr(R"("b":{"modifier":"idf"})"));
+}
+
+TEST_F(SettingsRoutesTest, RejectsInvalidChanges) {
   EXPECT_THAT(PatchError(R"({"vectors":{"b":{}}})"),
               HasSubstr("Not existing vector name error: b"));
   EXPECT_THAT(PatchError(R"({"sparse_vectors":{"a":{"modifier":"idf"}}})"),

@@ -156,6 +156,22 @@ Status ReadSparseVectors(JsonReader* json, std::vector<VectorConfig>* vectors) {
   });
 }
 
+// {"modifier":"idf", "datatype":"float32"}. Sparse values are always stored as 32-bit floats.
+Status ReadNewSparseVector(JsonReader* json, VectorConfig* config) {
+  config->metric = Metric::kDot;
+  config->kind = VectorKind::kSparse;
+  return json->ReadObject([&](std::string_view key) -> Status {
+    Datatype ignored = Datatype::kFloat32;
+    if (key == "datatype") return ReadDatatype(json, &ignored);
+    if (key != "modifier") return json->UnknownField(key);
+    if (json->TryNull()) return OkStatus();
+    std::string modifier;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&modifier));
+    config->idf_weighting = modifier == "idf";
+    return IsOneOf(modifier, {"idf", "none"}) ? OkStatus() : json->Error("expected idf or none");
+  });
+}
+
 Status ReadShardingMethod(JsonReader* json) {
   if (json->TryNull()) return OkStatus();
   std::string method;
@@ -387,19 +403,35 @@ StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
                                                 std::max(config.replication_factor, 1u)));
   config.name = std::move(name);
   for (VectorSettings& vector : request.vectors) {
-    const IndexSettings& per_vector = vector.index;
-    const IndexSettings& collection_wide = request.index;
-    HnswConfig& hnsw = vector.config.hnsw;
-    hnsw.m = per_vector.m.value_or(collection_wide.m.value_or(hnsw.m));
-    hnsw.ef_construction = per_vector.ef_construct.value_or(
-        collection_wide.ef_construct.value_or(hnsw.ef_construction));
-    vector.config.quantization = per_vector.quantization.value_or(
-        collection_wide.quantization.value_or(vector.config.quantization));
+    ApplyIndexSettings(request.index, &vector.config);
+    ApplyIndexSettings(vector.index, &vector.config);
     config.vectors.push_back(std::move(vector.config));
   }
   std::move(request.sparse_vectors.begin(), request.sparse_vectors.end(),
             std::back_inserter(config.vectors));
   return cluster::CollectionSettings{std::move(config), std::move(request.attributes)};
+}
+
+StatusOr<VectorConfig> ParseCreateVector(std::string name, std::string_view body,
+                                         const CollectionConfig& collection) {
+  const VectorConfig common = CommonSettings(collection);
+  VectorSettings vector;
+  vector.config.name = std::move(name);
+  int kind_count = 0;
+  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+    if (!IsOneOf(key, {"dense", "sparse"})) return json->UnknownField(key);
+    ++kind_count;
+    if (key == "sparse") return ReadNewSparseVector(json, &vector.config);
+    vector.config.hnsw = common.hnsw;
+    vector.config.quantization = common.quantization;
+    VectorFields fields(&vector);
+    VECTRON_RETURN_IF_ERROR(
+        json->ReadObject([&](std::string_view field) { return fields.Read(json, field); }));
+    return fields.Finish(json);
+  }));
+  if (kind_count != 1) return InvalidArgument("expected exactly one of 'dense' and 'sparse'");
+  ApplyIndexSettings(vector.index, &vector.config);
+  return std::move(vector.config);
 }
 
 std::string WriteCollectionInfo(const gateway::CollectionReport& report,

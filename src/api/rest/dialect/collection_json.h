@@ -18,6 +18,11 @@ namespace vectron::api::rest {
 StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
                                                             std::string_view body);
 
+// Parses the body of PUT /collections/{name}/vectors/{vector_name}. Index settings that it omits
+// are those of most vectors in `collection`.
+StatusOr<VectorConfig> ParseCreateVector(std::string name, std::string_view body,
+                                         const CollectionConfig& collection);
+
 // Maps a field path to the number of points that have a value in that field.
 using IndexedCounts = std::map<std::string, uint64_t, std::less<>>;
 

@@ -22,6 +22,13 @@ struct IndexSettings {
   std::optional<Quantization> quantization;
 };
 
+// Overwrites the settings of `vector` that `index` specifies.
+inline void ApplyIndexSettings(const IndexSettings& index, VectorConfig* vector) {
+  vector->hnsw.m = index.m.value_or(vector->hnsw.m);
+  vector->hnsw.ef_construction = index.ef_construct.value_or(vector->hnsw.ef_construction);
+  vector->quantization = index.quantization.value_or(vector->quantization);
+}
+
 inline bool IsOneOf(std::string_view key, std::initializer_list<std::string_view> names) {
   return std::find(names.begin(), names.end(), key) != names.end();
 }

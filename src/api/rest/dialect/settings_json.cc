@@ -65,24 +65,6 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
   return json->UnknownField(key);
 }
 
-template <typename T>
-Status CheckUnchanged(std::string_view setting, const VectorConfig& vector,
-                      const std::optional<T>& requested, const T& current) {
-  if (!requested.has_value() || *requested == current) return OkStatus();
-  return MakeError(
-      Reason::kUnsupported,
-      fmt::format(
-          "changing {} is not supported{}: the collection's index was built with a different value",
-          setting, vector.name.empty() ? "" : fmt::format(" (vector '{}')", vector.name)));
-}
-
-Status CheckIndex(const IndexSettings& index, const VectorConfig& vector) {
-  VECTRON_RETURN_IF_ERROR(CheckUnchanged("hnsw_config.m", vector, index.m, vector.hnsw.m));
-  VECTRON_RETURN_IF_ERROR(CheckUnchanged("hnsw_config.ef_construct", vector, index.ef_construct,
-                                         vector.hnsw.ef_construction));
-  return CheckUnchanged("quantization_config", vector, index.quantization, vector.quantization);
-}
-
 StatusOr<VectorConfig*> Find(const std::string& name, bool is_sparse, CollectionConfig* config) {
   VECTRON_RETURN_IF_ERROR(FindVectorConfig(*config, name).status());
   for (VectorConfig& vector : config->vectors) {
@@ -122,17 +104,14 @@ StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body) {
 
 Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSettings* settings) {
   CollectionConfig* const config = &settings->config;
-  for (const auto& [name, change] : patch.vectors) {
-    VECTRON_ASSIGN_OR_RETURN(const VectorConfig* vector, Find(name, false, config));
-    VECTRON_RETURN_IF_ERROR(CheckIndex(change.index, *vector));
-    if (vector->is_multi()) continue;  // on_disk is ignored for multivectors.
-    VECTRON_RETURN_IF_ERROR(CheckUnchanged("on_disk", *vector, change.on_disk, vector->on_disk));
+  for (VectorConfig& vector : config->vectors) {
+    if (!vector.is_sparse()) ApplyIndexSettings(patch.index, &vector);
   }
-  for (const VectorConfig& vector : config->vectors) {
-    // Collection-wide settings do not apply to a vector that has its own entry in the patch.
-    if (!vector.is_sparse() && !patch.vectors.contains(vector.name)) {
-      VECTRON_RETURN_IF_ERROR(CheckIndex(patch.index, vector));
-    }
+  for (const auto& [name, change] : patch.vectors) {
+    VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector, Find(name, false, config));
+    ApplyIndexSettings(change.index, vector);
+    // on_disk is ignored for multivectors.
+    if (!vector->is_multi()) vector->on_disk = change.on_disk.value_or(vector->on_disk);
   }
   for (const auto& [name, idf_weighting] : patch.idf_weighting) {
     VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector, Find(name, true, config));

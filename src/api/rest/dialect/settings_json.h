@@ -29,8 +29,8 @@ struct SettingsPatch {
 };
 StatusOr<SettingsPatch> ParseSettingsPatch(std::string_view body);
 
-// Applies `patch` to the settings of an existing collection. Returns UNSUPPORTED, naming the
-// setting, if it is immutable, and INVALID_ARGUMENT for an unknown vector.
+// Applies `patch` to the settings of an existing collection. Returns INVALID_ARGUMENT for an
+// unknown vector.
 Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSettings* settings);
 
 // Stores the text of a JSON object in `text`. Null leaves `text` unchanged.

@@ -1,0 +1,155 @@
+#include <gtest/gtest.h>
+
+#include <chrono>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "model/testing/json_filter.h"
+#include "shard/command.h"
+#include "shard/testing/shard_fixture.h"
+
+namespace vectron::shard {
+namespace {
+
+class VectorChangeTest : public ShardFixture {
+ protected:
+  VectorChangeTest() {
+    options_.description.vectors = {{.name = "a", .dimension = 2}, {.name = "b", .dimension = 2}};
+    wanted_ = options_.description.vectors;
+  }
+
+  consensus::ApplyResult Append(std::string command) {
+    log_.push_back({{}, std::move(command)});
+    auto results = ApplyLog(last().value(), last().value());
+    EXPECT_TRUE(results.ok()) << results.status();
+    return results.ok() ? results->front() : consensus::ApplyResult(results.status());
+  }
+  void Commit(uint64_t map_version) {
+    EXPECT_TRUE(
+        Append(EncodeFenceCommand({map_version, map_version}, *shard_->description(), &wanted_))
+            .ok());
+  }
+  static PointId IdOf(int number) { return PointId("p" + std::to_string(number)); }
+  bool Put(int first, int end, const std::vector<std::string>& names) {
+    UpsertPoints op;
+    for (int i = first; i < end; ++i) {
+      Point& point = op.points.emplace_back();
+      point.id = IdOf(i);
+      for (const std::string& name : names)
+        point.vectors.push_back({name, {static_cast<float>(i), 1}});
+    }
+    return Append(EncodeCommand(op)).ok();
+  }
+  // Returns the number of points that a search finds, or -1 if it fails.
+  int Found(const std::string& name) const {
+    SearchQuery query{.vector_name = name, .vector = {0, 0}, .k = 1000};
+    query.params.set_exact(true);
+    const auto hits = shard_->Search(query, {});
+    return hits.ok() ? static_cast<int>(hits->size()) : -1;
+  }
+  void ExpectHashIsValid() const {
+    EXPECT_TRUE(shard_->ComputeStateHash().value() == shard_->CurrentStateHash());
+  }
+
+  std::vector<VectorConfig> wanted_;
+};
+
+TEST_F(VectorChangeTest, RemovedValuesDoNotReturnWithTheName) {
+  Start();
+  ASSERT_TRUE(Put(0, 10, {"a", "b"}));
+  ASSERT_TRUE(Put(10, 15, {"b"}));
+  MakeDurable();
+  // The shard sees the removal and the addition as one change.
+  wanted_[1].added_version = 7;
+  Commit(7);
+  EXPECT_EQ(Found("b"), 0);
+  EXPECT_EQ(shard_->garbage().vector_count, 15u);
+  ASSERT_TRUE(Append(EncodeCommand(SetPayload{{IdOf(1), IdOf(11)}, R"({"x":1})"})).ok());
+  ASSERT_TRUE(Put(12, 13, {"b"}));
+  Commit(8);
+  const auto check = [&] {
+    EXPECT_EQ(Found("a"), 10);
+    EXPECT_EQ(Found("b"), 1);
+    EXPECT_EQ(shard_->Count({}).value(), 15u);
+    EXPECT_EQ(shard_->Count(JsonFilter(R"({"must":{"has_vector":"b"}})")).value(), 1u);
+    size_t vector_count = 0;
+    for (const Record& record : ScrollAll(*shard_)) vector_count += record.vectors.size();
+    EXPECT_EQ(vector_count, 11u);
+    ExpectHashIsValid();
+  };
+  check();
+  const StateHash hash = shard_->CurrentStateHash();
+  LosePower();
+  Start();
+  check();
+  EXPECT_TRUE(shard_->CurrentStateHash() == hash);
+  // The snapshot flushes the store, which leaves it ahead of the old index checkpoint.
+  ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("snapshot")).ok());
+  Kill();
+  Start();
+  check();
+  ASSERT_TRUE(shard_->RestoreSnapshot(dir_.Join("snapshot")).ok());
+  check();
+}
+
+TEST_F(VectorChangeTest, NumbersAreReusedAndOldFencesAreIgnored) {
+  Start();
+  for (uint64_t version = 1; version <= 2 * kVectorNamesMax; ++version) {
+    const std::string previous = wanted_[1].name;
+    wanted_[1].name = "v" + std::to_string(version);
+    wanted_[1].added_version = version;
+    Commit(version);
+    EXPECT_EQ(Found(previous), -1);
+    EXPECT_FALSE(Put(0, 1, {previous}));
+    EXPECT_EQ(Found(wanted_[1].name), 0);
+    ASSERT_TRUE(Put(0, 3, {wanted_[1].name}));
+  }
+  const std::string name = wanted_[1].name;
+  wanted_.pop_back();
+  Commit(3);
+  EXPECT_EQ(Found(name), 3);
+  Commit(100);
+  ASSERT_TRUE(shard_->Close().ok());
+  Kill();
+  Start();
+  EXPECT_EQ(Found(name), -1);
+  EXPECT_EQ(shard_->Stats().point_count, 3u);
+  ExpectHashIsValid();
+}
+
+TEST_F(VectorChangeTest, ReplicaCreatedFromANewerMapFollowsTheLog) {
+  const auto original = std::make_shared<const Description>(options_.description);
+  options_.description.vectors.pop_back();
+  Start();
+  ASSERT_TRUE(Append(EncodeDescriptionCommand(original)).ok());
+  ASSERT_TRUE(Put(0, 3, {"a", "b"}));
+  EXPECT_EQ(Found("b"), 3);
+}
+
+TEST_F(VectorChangeTest, RebuildKeepsConcurrentWrites) {
+  Start();
+  ASSERT_TRUE(Put(0, 500, {"a", "b"}));
+  wanted_[0].hnsw.m = 4;
+  wanted_[0].quantization = Quantization::kNone;
+  wanted_[0].on_disk = true;
+  EXPECT_EQ(shard_->CountVectorsToRebuild(wanted_), 500u);
+  const Deadline deadline = SystemClock().Now() + std::chrono::seconds(60);
+  for (int i = 0; shard_->CountVectorsToRebuild(wanted_) > 0; i = (i + 1) % 500) {
+    ASSERT_TRUE(SystemClock().Now() < deadline);
+    shard_->SyncVectorIndexes(wanted_);
+    ASSERT_TRUE(Append(EncodeCommand(DeletePoints{{IdOf(i)}})).ok());
+    ASSERT_EQ(Found("a"), 499);
+    ASSERT_TRUE(Put(i, i + 1, {"a"}));
+    shard_->DoIndexWork(16);
+  }
+  EXPECT_EQ(shard_->description()->vectors, wanted_);
+  EXPECT_EQ(Found("a"), 500);
+  LosePower();
+  Start();
+  EXPECT_EQ(Found("a"), 500);
+  ExpectHashIsValid();
+}
+
+}  // namespace
+}  // namespace vectron::shard

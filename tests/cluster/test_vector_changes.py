@@ -1,0 +1,66 @@
+"""Changes the vectors of a live collection while nodes are killed."""
+
+import concurrent.futures
+import time
+
+PATH = "/collections/c"
+POINT_COUNT = 2000
+
+
+def until(condition):
+    deadline = time.monotonic() + 60
+    while not condition():
+        assert time.monotonic() < deadline
+        time.sleep(0.05)
+
+
+def send(node, method, path, body=None):
+    """Repeats an idempotent request while the cluster fails over."""
+    deadline = time.monotonic() + 60
+    while True:
+        code, response = node.http(method, PATH + path, body)
+        if code == 200:
+            return response["result"]
+        assert code >= 500 and time.monotonic() < deadline, response
+        time.sleep(0.05)
+
+
+def found(node, name, size):
+    query = {"query": [1] * size, "using": name, "limit": POINT_COUNT, "params": {"exact": True}}
+    return len(send(node, "POST", "/points/query", query)["points"])
+
+
+def test_vector_changes_survive_killed_nodes(cluster):
+    node, second, third = cluster.nodes
+    dense = {"size": 2, "distance": "Dot"}
+    send(node, "PUT", "", {"vectors": {"old": dense}, "shard_number": 3, "replication_factor": 3})
+    points = [{"id": i, "vector": {"old": [i, 1]}} for i in range(POINT_COUNT)]
+    send(node, "PUT", "/points", {"points": points})
+
+    def while_killing(victim, *request):
+        with concurrent.futures.ThreadPoolExecutor(1) as pool:
+            change = pool.submit(send, node, *request)
+            victim.kill9()
+            change.result()
+
+    while_killing(second, "PUT", "/vectors/new", {"dense": dense | {"size": 3}})
+    points = [{"id": i, "vector": {"new": [i, 1, 2]}} for i in range(POINT_COUNT)]
+    send(node, "PUT", "/points/vectors", {"points": points})
+    second.start()
+    while_killing(third, "DELETE", "/vectors/old")
+    send(node, "PUT", "/vectors/old", {"dense": dense})
+    send(node, "POST", "/points/payload", {"points": [1, 2, 3], "payload": {"x": 1}})
+    third.start()
+
+    send(node, "PATCH", "", {"vectors": {"new": {"hnsw_config": {"m": 4}, "on_disk": True}}})
+    second.kill9()
+    assert found(node, "new", 3) == POINT_COUNT
+    second.start()
+    until(lambda: send(node, "GET", "")["status"] == "green")
+
+    for each in cluster.nodes:
+        assert found(each, "new", 3) == POINT_COUNT
+        assert found(each, "old", 2) == 0
+        assert list(send(each, "GET", "/points/1")["vector"]) == ["new"]
+    compared = node.client("admin", "verify", "--collection", "c", timeout_s=120).stdout
+    assert compared.count("equal") == 9 and "DIFFERENT" not in compared
