@@ -101,6 +101,24 @@ Status UploadShard(const ShardExport& exported, Repository::Writer* writer, Job*
   return OkStatus();
 }
 
+// Snapshots from before and after a vector was added or removed could not be restored together.
+Status CheckVectorsUnchanged(const ClusterAccess& cluster, const cluster::CollectionInfo& info,
+                             Job* job) {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
+  const auto current = map->collections.find(info.config.name);
+  if (current == map->collections.end() || current->second.id != info.id) return OkStatus();
+  const std::vector<VectorConfig>& before = info.config.vectors;
+  const std::vector<VectorConfig>& now = current->second.config.vectors;
+  const auto is_same = [](const VectorConfig& a, const VectorConfig& b) {
+    return a.name == b.name && a.added_version == b.added_version;
+  };
+  if (std::equal(before.begin(), before.end(), now.begin(), now.end(), is_same)) return OkStatus();
+  return MakeError(
+      Reason::kUnavailable,
+      fmt::format("the vectors of collection '{}' changed during the backup; repeat it",
+                  info.config.name));
+}
+
 StatusOr<CollectionBackup> BackUpCollection(const ClusterAccess& cluster,
                                             const cluster::CollectionInfo& info,
                                             Repository::Writer* writer, Job* job) {
@@ -110,6 +128,7 @@ StatusOr<CollectionBackup> BackUpCollection(const ClusterAccess& cluster,
         fmt::format("shard {} of {} of '{}'", i + 1, info.shards.size(), info.config.name);
     job->SetPhase("taking a snapshot of " + part);
     VECTRON_ASSIGN_OR_RETURN(const ShardExport exported, ExportShard(cluster, info, i, job));
+    VECTRON_RETURN_IF_ERROR(CheckVectorsUnchanged(cluster, info, job));
     job->SetPhase("uploading " + part);
     VECTRON_RETURN_IF_ERROR(UploadShard(exported, writer, job));
     backup.shards.push_back(

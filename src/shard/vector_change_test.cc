@@ -1,12 +1,16 @@
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <chrono>
+#include <memory>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "model/testing/json_filter.h"
 #include "shard/command.h"
+#include "shard/compaction.h"
+#include "shard/snapshot_store.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
@@ -116,6 +120,27 @@ TEST_F(VectorChangeTest, NumbersAreReusedAndOldFencesAreIgnored) {
   EXPECT_EQ(Found(name), -1);
   EXPECT_EQ(shard_->Stats().point_count, 3u);
   ExpectHashIsValid();
+}
+
+TEST_F(VectorChangeTest, CompactsAndExportsAfterARemoval) {
+  Start();
+  ASSERT_TRUE(Put(0, 200, {"a", "b"}));
+  LinkAll();
+  wanted_.erase(wanted_.begin());
+  Commit(1);
+  std::atomic<bool> cancelled{false};
+  Compaction compaction(shard_.get(), &cancelled);
+  ASSERT_TRUE(compaction.Run().ok());
+  ASSERT_TRUE(compaction.Commit().ok());
+  EXPECT_TRUE(shard_->garbage().empty());
+  EXPECT_EQ(Found("b"), 200);
+
+  const std::string dir = dir_.Join("snapshot");
+  ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
+  EXPECT_FALSE(SnapshotStore::Open(dir, options_.description, resources_).ok());
+  const auto store = SnapshotStore::Open(dir, {.vectors = wanted_}, resources_);
+  ASSERT_TRUE(store.ok()) << store.status();
+  EXPECT_TRUE((*store)->PrepareForImport().ok());  // rejects values of a removed vector
 }
 
 TEST_F(VectorChangeTest, ReplicaCreatedFromANewerMapFollowsTheLog) {

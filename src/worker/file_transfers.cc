@@ -149,6 +149,9 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   {
     VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
+    if (hosted->IsChangingVectors()) {
+      return MakeError(Reason::kUnavailable, "the shard is changing its vectors");
+    }
     // The store's files are hard-linked, but the index is written anew.
     VECTRON_RETURN_IF_ERROR(storage::RequireFreeSpace(
         options_.dir, hosted->shard->Stats().index_bytes + options_.disk_reserve_bytes));

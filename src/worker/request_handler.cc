@@ -73,14 +73,7 @@ Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
 // Around a change of vectors, this node's map and the shard briefly disagree, and either may reject
 // a request that is valid for the gateway. Makes such an error retryable.
 Status RetryIfVectorsDiffer(Status status, const HostedShard& hosted) {
-  if (ReasonOf(status) != Reason::kInvalidArgument) return status;
-  const shard::DescriptionPtr description = hosted.shard->description();
-  const uint64_t applied = hosted.shard->fence().version();
-  if (description == nullptr || applied == hosted.info.fence.version()) return status;
-  if (shard::WithVectors(*description, hosted.collection->vectors, applied, UINT64_MAX) ==
-      *description) {
-    return status;
-  }
+  if (ReasonOf(status) != Reason::kInvalidArgument || !hosted.IsChangingVectors()) return status;
   return MakeError(Reason::kUnavailable, "the shard is changing its vectors");
 }
 

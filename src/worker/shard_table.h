@@ -27,6 +27,13 @@ struct HostedShard {
   FilterRef index_filter;
 
   GroupId group() const { return GroupOf(info.id); }
+  // Returns true if only one of the map and the shard reflects an added or removed vector.
+  bool IsChangingVectors() const {
+    const uint64_t applied = shard->fence().version();
+    const auto description = shard->description();
+    return description != nullptr && applied != info.fence.version() &&
+           WithVectors(*description, collection->vectors, applied, UINT64_MAX) != *description;
+  }
 };
 using HostedShardPtr = std::shared_ptr<const HostedShard>;
 

@@ -16,6 +16,7 @@ PATH_PARAMETERS = {
     "node_id": 1,
     "shard_id": 16,
     "file": "index.html",
+    "vector_name": "extra",
 }
 # These need several nodes, so tests/console runs them.
 CLUSTER_OPERATIONS = {"drain_node", "move_replica"}

@@ -234,6 +234,7 @@ QDRANT_METHODS = {
 # These find the collection in a listing, which hides it from a stranger.
 NOT_FOUND_FOR_STRANGERS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
 NOT_FOUND_FOR_STRANGERS |= {"Collections/ListCollectionAliases", "Collections/Update"}
+NOT_FOUND_FOR_STRANGERS |= {"PUT ~/vectors/{vector_name}", "DELETE ~/vectors/{vector_name}"}
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text())
 OPERATIONS = {
@@ -244,7 +245,7 @@ OPERATIONS = {
 PARAMETERS = {"id": 1, "name": "team-a", "field_name": "color", "key_name": "example"}
 PARAMETERS |= {"backup_name": "missing", "snapshot_name": "missing", "job_id": "missing"}
 # The node and the shard do not exist, so the shared server is never drained.
-PARAMETERS |= {"node_id": 999, "shard_id": 999, "file": "index.html"}
+PARAMETERS |= {"node_id": 999, "shard_id": 999, "file": "index.html", "vector_name": "extra"}
 GRPC_DENIALS = {"UNAUTHENTICATED": 401, "PERMISSION_DENIED": 403, "COLLECTION_NOT_FOUND": 404}
 
 
