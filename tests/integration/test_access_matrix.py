@@ -190,6 +190,8 @@ QDRANT_RULES = {
     ),
     "Points/CreateFieldIndex": (INDEX, FIELD | {"field_type": "FieldTypeKeyword"}),
     "Points/DeleteFieldIndex": (INDEX, FIELD),
+    "Points/CreateVectorName": (MANAGE, NAMED | {"vector_name": "terms", "sparse_config": {}}),
+    "Points/DeleteVectorName": (MANAGE, NAMED | {"vector_name": "terms"}),
     "Points/Get": (READ, NAMED | SELECTED["points"]),
     "Points/Scroll": (READ, NAMED),
     "Points/Count": (READ, NAMED),
@@ -234,6 +236,7 @@ QDRANT_METHODS = {
 # These find the collection in a listing, which hides it from a stranger.
 NOT_FOUND_FOR_STRANGERS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
 NOT_FOUND_FOR_STRANGERS |= {"Collections/ListCollectionAliases", "Collections/Update"}
+NOT_FOUND_FOR_STRANGERS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
 NOT_FOUND_FOR_STRANGERS |= {"PUT ~/vectors/{vector_name}", "DELETE ~/vectors/{vector_name}"}
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text())

@@ -11,10 +11,12 @@
 #include "api/qdrant_grpc/rpc.h"
 #include "api/qdrant_grpc/settings.h"
 #include "api/qdrant_grpc/write.h"
+#include "api/rest/dialect/collection_json.h"
 #include "api/rest/dialect/payload_index_json.h"
 #include "api/rest/dialect/points_json.h"
 #include "api/rest/write_report.h"
 #include "gateway/collection_requests.h"
+#include "gateway/settings_change.h"
 
 // The service qdrant.Points.
 
@@ -98,6 +100,40 @@ Status DeleteFieldIndex(WriteRpc<pb::DeleteFieldIndexCollection> rpc,
   rpc.session()->ChangeCluster(cluster::SetPayloadIndex{rpc.request().collection_name(),
                                                         rpc.request().field_name(), std::nullopt},
                                options.deadline, rpc.Respond<uint64_t>(&FillMapVersion));
+  return OkStatus();
+}
+
+Status CreateVectorName(WriteRpc<pb::CreateVectorNameRequest> rpc, const RequestOptions& options) {
+  const pb::CreateVectorNameRequest& request = rpc.request();
+  std::string body;
+  JsonWriter json(&body);
+  json.Begin('{');
+  if (request.has_dense_config()) {
+    VECTRON_RETURN_IF_ERROR(WriteSettings(request.dense_config(), &json.Key("dense")));
+  } else if (request.has_sparse_config()) {
+    VECTRON_RETURN_IF_ERROR(WriteSettings(request.sparse_config(), &json.Key("sparse")));
+  }
+  json.End('}');
+  const auto add = [name = request.vector_name(),
+                    body](cluster::CollectionSettings* settings) -> Status {
+    VECTRON_ASSIGN_OR_RETURN(VectorConfig vector,
+                             rest::ParseCreateVector(name, body, settings->config));
+    return AddVector(std::move(vector), &settings->config);
+  };
+  gateway::ChangeSettings(rpc.session(), request.collection_name(), add, options.deadline,
+                          rpc.Respond<uint64_t>(&FillMapVersion));
+  return OkStatus();
+}
+
+Status DeleteVectorName(WriteRpc<pb::DeleteVectorNameRequest> rpc, const RequestOptions& options) {
+  // An omitted name must not remove the default vector.
+  if (rpc.request().vector_name().empty()) return InvalidArgument("'vector_name' is missing");
+  const auto remove = [name = rpc.request().vector_name()](cluster::CollectionSettings* settings) {
+    RemoveVector(name, &settings->config);
+    return OkStatus();
+  };
+  gateway::ChangeSettings(rpc.session(), rpc.request().collection_name(), remove, options.deadline,
+                          rpc.Respond<uint64_t>(&FillMapVersion));
   return OkStatus();
 }
 
@@ -271,6 +307,8 @@ void AddPointMethods(QdrantService* service) {
   service->Add("UpdateBatch", UpdateBatch);
   service->Add("CreateFieldIndex", CreateFieldIndex);
   service->Add("DeleteFieldIndex", DeleteFieldIndex);
+  service->Add("CreateVectorName", CreateVectorName);
+  service->Add("DeleteVectorName", DeleteVectorName);
   service->Add("Get", GetPoints);
   service->Add("Scroll", Scroll);
   service->Add("Count", Count);
