@@ -41,6 +41,14 @@ def test_every_node_serves_the_console(cluster):
         assert f":{node.http_port}/dashboard\n" in node.log()
 
 
+def test_licenses_of_bundled_packages_are_served(cluster):
+    url = f"{cluster.nodes[0].http_url}/dashboard/licenses.html"
+    with urllib.request.urlopen(url, timeout=30) as response:
+        text = response.read().decode()
+    assert "<h2>react " in text and "Permission is hereby granted" in text
+    assert "<h2>umap-js " in text, "packages of web workers are bundled too"
+
+
 def test_create_a_collection_by_keyboard(page, cluster):
     page.goto("/dashboard#/collections")
     button(page, "New collection").press("Enter")
