@@ -38,11 +38,7 @@ def publish(document, root):
         return f"comparison/{name}.png"
 
     results = sections.results(document, link)
-    summary = sections.summary(document)
-    if "recall-throughput.png" in images:
-        summary = (
-            "![Throughput against recall](docs/comparison/recall-throughput.png)\n\n" + summary
-        )
+    summary = sections.summary(document, with_configurations=False)
     _replace_marked(root / "docs" / "comparison.md", results)
     _replace_marked(root / "README.md", summary)
     directory = root / "docs" / "comparison"

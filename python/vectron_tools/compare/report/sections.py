@@ -203,7 +203,7 @@ _EXPERIMENTS = {
 }
 
 
-def summary(document):
+def summary(document, with_configurations=True):
     """Returns the table of up to five headline figures and the conditions of the run."""
     headlines = {}
     for group in metrics(document).values():
@@ -230,11 +230,11 @@ def summary(document):
                 f" {system(cell)}'s fault experiment uses separate roles; its default, combined "
                 f"topology needs {cell['result']['pods']} pods."
             )
-    conditions += "\n"
-    for name, cells in versions.items():
-        conditions += "\n- {}: {index}; {consistency}; at acknowledgement: {durability}.".format(
-            name, **cells[0]["configuration"]
-        )
+    if with_configurations:
+        conditions += "\n"
+        line = "\n- {}: {index}; {consistency}; at acknowledgement: {durability}."
+        for name, cells in versions.items():
+            conditions += line.format(name, **cells[0]["configuration"])
     return f"{_metric_table(list(headlines.values()))}\n\n{conditions.strip()}"
 
 
