@@ -55,10 +55,22 @@ nav:
       - concepts/indexing.md
       - concepts/*.md
   - Guides:
+      - guides/writing-data.md
+      - guides/import-export.md
+      - guides/filtering.md
+      - guides/hybrid-search.md
+      - guides/tuning-search.md
+      - guides/multitenancy.md
+      - guides/access-control.md
+      - guides/changing-models.md
+      - guides/console.md
       - guides/*.md
   - Operations:
       - operations/deployment.md
       - operations/cluster.md
+      - operations/security.md
+      - operations/api-keys.md
+      - operations/backup.md
       - operations/monitoring.md
       - operations/capacity.md
       - operations/upgrades.md
