@@ -7,6 +7,7 @@
 #include "backup/job.h"
 #include "base/random.h"
 #include "model/cluster_version.h"
+#include "shard/snapshot_store.h"
 
 namespace vectron::backup {
 namespace {
@@ -42,8 +43,10 @@ ShardTransfer::~ShardTransfer() {
   worker_->TransferFiles(MakeRequest(TransferStep::kEnd, kChunkTimeout), [](const auto&) {});
 }
 
-StatusOr<cluster::TransferResponse> ShardTransfer::Export() {
-  return Call(MakeRequest(TransferStep::kExport, kWholeShardTimeout));
+StatusOr<cluster::TransferResponse> ShardTransfer::Export(const CollectionConfig& config) {
+  cluster::TransferRequest request = MakeRequest(TransferStep::kExport, kWholeShardTimeout);
+  request.data = shard::EncodeDescription(shard::Description{.vectors = config.vectors});
+  return Call(std::move(request));
 }
 
 StatusOr<std::string> ShardTransfer::Read(const std::string& path, uint64_t offset) {

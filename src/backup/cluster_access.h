@@ -53,8 +53,9 @@ class ShardTransfer {
   ShardTransfer(const ShardTransfer&) = delete;
   ShardTransfer& operator=(const ShardTransfer&) = delete;
 
-  // See cluster::TransferRequest::Step.
-  StatusOr<cluster::TransferResponse> Export();
+  // See cluster::TransferRequest::Step. An export fails with UNAVAILABLE unless the shard has the
+  // vectors of `config`, which the request carries in `data` as an encoded shard description.
+  StatusOr<cluster::TransferResponse> Export(const CollectionConfig& config);
   StatusOr<std::string> Read(const std::string& path, uint64_t offset);
   Status BeginImport();
   Status Write(const std::string& path, uint64_t offset, std::string_view data);

@@ -51,16 +51,35 @@ struct ShardExport {
 // Replicas have different files, so they are always tried in the same order. Otherwise, a backup
 // could not reuse the files of the previous one.
 StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
+                                           const CollectionConfig& config,
                                            const cluster::ShardInfo& shard, Job* job) {
   Status error = MakeError(Reason::kUnavailable, "the shard has no replica with data");
   for (const cluster::ShardReplica& replica : shard.replicas) {
     if (replica.state == cluster::ReplicaState::kJoining) continue;
     auto transfer = std::make_unique<ShardTransfer>(&cluster, job, replica.node, shard.id);
-    StatusOr<cluster::TransferResponse> snapshot = transfer->Export();
+    StatusOr<cluster::TransferResponse> snapshot = transfer->Export(config);
     if (snapshot.ok()) return ShardExport{std::move(transfer), *std::move(snapshot)};
     error = snapshot.status();
   }
   return error;
+}
+
+// Snapshots from before and after a vector was added or removed could not be restored together.
+Status CheckVectorsUnchanged(const ClusterAccess& cluster, const cluster::CollectionInfo& info,
+                             Job* job) {
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
+  const auto current = map->collections.find(info.config.name);
+  if (current == map->collections.end() || current->second.id != info.id) return OkStatus();
+  const std::vector<VectorConfig>& before = info.config.vectors;
+  const std::vector<VectorConfig>& now = current->second.config.vectors;
+  const auto is_same = [](const VectorConfig& a, const VectorConfig& b) {
+    return a.name == b.name && a.added_version == b.added_version;
+  };
+  if (std::equal(before.begin(), before.end(), now.begin(), now.end(), is_same)) return OkStatus();
+  return MakeError(
+      Reason::kUnavailable,
+      fmt::format("the vectors of collection '{}' changed during the backup; repeat it",
+                  info.config.name));
 }
 
 // Returns COLLECTION_NOT_FOUND if the collection has been dropped.
@@ -70,7 +89,8 @@ StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
   const Deadline retry_until = cluster.clock->Now() + kExportRetryWindow;
   cluster::ShardInfo shard = collection.shards[position];
   while (true) {
-    StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, shard, job);
+    StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, collection.config, shard, job);
+    VECTRON_RETURN_IF_ERROR(CheckVectorsUnchanged(cluster, collection, job));
     if (exported.ok()) return exported;
     VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
     const auto current = map->collections.find(collection.config.name);
@@ -101,24 +121,6 @@ Status UploadShard(const ShardExport& exported, Repository::Writer* writer, Job*
   return OkStatus();
 }
 
-// Snapshots from before and after a vector was added or removed could not be restored together.
-Status CheckVectorsUnchanged(const ClusterAccess& cluster, const cluster::CollectionInfo& info,
-                             Job* job) {
-  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
-  const auto current = map->collections.find(info.config.name);
-  if (current == map->collections.end() || current->second.id != info.id) return OkStatus();
-  const std::vector<VectorConfig>& before = info.config.vectors;
-  const std::vector<VectorConfig>& now = current->second.config.vectors;
-  const auto is_same = [](const VectorConfig& a, const VectorConfig& b) {
-    return a.name == b.name && a.added_version == b.added_version;
-  };
-  if (std::equal(before.begin(), before.end(), now.begin(), now.end(), is_same)) return OkStatus();
-  return MakeError(
-      Reason::kUnavailable,
-      fmt::format("the vectors of collection '{}' changed during the backup; repeat it",
-                  info.config.name));
-}
-
 StatusOr<CollectionBackup> BackUpCollection(const ClusterAccess& cluster,
                                             const cluster::CollectionInfo& info,
                                             Repository::Writer* writer, Job* job) {
@@ -128,7 +130,6 @@ StatusOr<CollectionBackup> BackUpCollection(const ClusterAccess& cluster,
         fmt::format("shard {} of {} of '{}'", i + 1, info.shards.size(), info.config.name);
     job->SetPhase("taking a snapshot of " + part);
     VECTRON_ASSIGN_OR_RETURN(const ShardExport exported, ExportShard(cluster, info, i, job));
-    VECTRON_RETURN_IF_ERROR(CheckVectorsUnchanged(cluster, info, job));
     job->SetPhase("uploading " + part);
     VECTRON_RETURN_IF_ERROR(UploadShard(exported, writer, job));
     backup.shards.push_back(

@@ -87,6 +87,7 @@ Status Compaction::DefragmentIndex(size_t vector) {
   std::vector<PointId> ids;
   {
     const auto guard = states_.Enter();
+    VECTRON_RETURN_IF_ERROR(CheckActive());  // the ids of a removed vector may have been freed
     ids = state_->index->FragmentedPoints(vector);
   }
   for (size_t first = 0; first < ids.size(); first += kBatchCount) {

@@ -19,6 +19,9 @@ StatusOr<pb::ShardDescription> Parse(std::string_view bytes) {
   return Corruption("cannot parse shard description");
 }
 
+// Stored in place of the `added_version` of an orphaned vector.
+constexpr uint64_t kOrphanedVersion = UINT64_MAX;
+
 // Sparse, because an empty sparse index is cheap. No real vector can have this name.
 VectorConfig VacantConfig() {
   return {.name = "/", .metric = Metric::kDot, .kind = VectorKind::kSparse};
@@ -129,27 +132,46 @@ StatusOr<std::vector<VectorConfig>> DecodeWantedVectors(const pb::WantedVectors&
   return std::move(description.vectors);
 }
 
+bool IsOrphaned(const VectorConfig& vector) { return vector.added_version == kOrphanedVersion; }
+
 Description WithVectors(Description current, const std::vector<VectorConfig>& wanted,
-                        uint64_t seen_version, uint64_t index) {
+                        uint64_t seen_version, uint64_t wanted_version, uint64_t index) {
+  // A vector is known to be removed only if the catalog that listed it no longer does. A recovered
+  // catalog may never have heard of it.
+  const bool was_recovered =
+      wanted_version / kMapVersionsPerRecovery != seen_version / kMapVersionsPerRecovery;
   std::vector<VectorConfig>& vectors = current.vectors;
   std::vector<VectorSlot> slots = current.slots;
   slots.resize(vectors.size());
   bool has_changed = false;
   for (size_t number = 0; number < vectors.size(); ++number) {
     if (slots[number].is_vacant || slots[number].since == index) continue;
-    const VectorConfig* const kept = VectorNamed(wanted, vectors[number].name);
-    if (kept != nullptr && kept->added_version <= seen_version &&
-        IsSameVectorSpace(*kept, vectors[number])) {
+    VectorConfig& held = vectors[number];
+    const VectorConfig* const listed = VectorNamed(wanted, held.name);
+    const bool is_same_space = listed != nullptr && IsSameVectorSpace(*listed, held);
+    // A replica that was created from a recent map already has the vector that was added.
+    const bool is_added = listed != nullptr && listed->added_version > seen_version &&
+                          listed->added_version != held.added_version;
+    if (IsOrphaned(held)) {
+      if (!is_same_space && !is_added) continue;
+    } else if (is_same_space && (!is_added || was_recovered)) {
       continue;
     }
-    vectors[number] = VacantConfig();
-    slots[number] = {index, true};
+    if (IsOrphaned(held) && is_same_space) {
+      held.added_version = listed->added_version;
+    } else if (was_recovered && !is_added) {
+      held.added_version = kOrphanedVersion;
+    } else {
+      held = VacantConfig();
+      slots[number] = {index, true};
+    }
     has_changed = true;
   }
   for (const VectorConfig& vector : wanted) {
     if (VectorNamed(vectors, vector.name) != nullptr) continue;
     size_t number = 0;
     while (number < slots.size() && !slots[number].is_vacant) ++number;
+    if (number == kVectorNamesMax) break;  // orphans hold the remaining numbers
     vectors.resize(std::max(vectors.size(), number + 1));
     slots.resize(vectors.size());
     vectors[number] = vector;
@@ -160,9 +182,27 @@ Description WithVectors(Description current, const std::vector<VectorConfig>& wa
   return current;
 }
 
+bool HoldsVectors(const Description& description, const std::vector<VectorConfig>& vectors) {
+  size_t count = 0;
+  for (size_t number = 0; number < description.vectors.size(); ++number) {
+    if (!description.slots.empty() && description.slots[number].is_vacant) continue;
+    const VectorConfig& held = description.vectors[number];
+    const VectorConfig* const listed = VectorNamed(vectors, held.name);
+    if (listed != nullptr && IsSameVectorSpace(*listed, held)) {
+      ++count;
+    } else if (!IsOrphaned(held)) {
+      return false;
+    }
+  }
+  return count == vectors.size();
+}
+
 bool HasSameVectors(const Description& a, const Description& b) {
+  const auto is_same = [](const VectorConfig& x, const VectorConfig& y) {
+    return IsSameVectorSpace(x, y) && x.added_version == y.added_version;
+  };
   return a.slots == b.slots && std::equal(a.vectors.begin(), a.vectors.end(), b.vectors.begin(),
-                                          b.vectors.end(), IsSameVectorSpace);
+                                          b.vectors.end(), is_same);
 }
 
 StatusOr<Description> CompleteDescription(std::string_view stored, const Description& reference) {

@@ -43,11 +43,24 @@ void EncodeWantedVectors(const std::vector<VectorConfig>& vectors,
 StatusOr<std::vector<VectorConfig>> DecodeWantedVectors(
     const vectron::internal::WantedVectors& message);
 
-// Returns `current` after the log entry at `index` adds and removes vectors to match `wanted`. The
-// shard has seen the changes up to map version `seen_version`, so a vector that was added later
-// replaces one with the same name. Applying the same entry to the result changes nothing.
+// A placement recovery raises the map version by this much (ADR 64). Applying log entries depends
+// on this value, so it must not change.
+inline constexpr uint64_t kMapVersionsPerRecovery = 1'000'000'000;
+
+// Returns true for a vector of a shard that a recovered catalog does not list. The shard keeps its
+// values until the vector is added again.
+bool IsOrphaned(const VectorConfig& vector);
+
+// Returns `current` after the log entry at `index` adds and removes vectors to match `wanted`, the
+// collection's vectors at map version `wanted_version`. The shard has seen the changes up to
+// `seen_version`, so a vector that was added later replaces one with the same name. If placement
+// was recovered between the two versions, a missing vector is orphaned instead of removed.
+// Applying the same entry to the result changes nothing.
 Description WithVectors(Description current, const std::vector<VectorConfig>& wanted,
-                        uint64_t seen_version, uint64_t index);
+                        uint64_t seen_version, uint64_t wanted_version, uint64_t index);
+// Returns true if `description` has exactly these vectors, in any order, apart from orphaned ones.
+// Ignores changeable settings.
+bool HoldsVectors(const Description& description, const std::vector<VectorConfig>& vectors);
 // Returns true if both have the same vectors under the same numbers. Ignores changeable settings.
 bool HasSameVectors(const Description& a, const Description& b);
 

@@ -74,8 +74,8 @@ DescriptionPtr DescriptionNeededBy(const Command& command, LogIndex index,
       command.fence->version() <= stored.fence.version()) {
     return nullptr;
   }
-  Description next =
-      WithVectors(current, *command.wanted_vectors, stored.fence.version(), index.value());
+  Description next = WithVectors(current, *command.wanted_vectors, stored.fence.version(),
+                                 command.fence->version(), index.value());
   return next == current ? nullptr : std::make_shared<const Description>(std::move(next));
 }
 
@@ -736,6 +736,9 @@ StatusOr<StateHash> Shard::Verify(LogIndex mark,
                      "this replica restored a snapshot or restarted after the verification began");
   }
   const StatusOr<Store::HashCheck> check = state->store->CheckHash(check_cancelled);
+  if (!check.ok() && states_.Shared() != state) {
+    return MakeError(Reason::kUnavailable, "the replica changed during the verification");
+  }
   if (!check.ok()) return state->RecordIfCorrupt(check.status());
   if (check->kept == check->computed) return *hash_at_mark;
   return Corruption(fmt::format(

@@ -21,17 +21,8 @@ constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
 // The most that any configuration of a server accepts.
 constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
 
-// Vectors are matched by name, because removals leave gaps in their numbers.
-bool MatchesCollection(const Store& store, const Description& expected) {
-  const Description& stored = *store.description();
-  size_t count = 0;
-  for (size_t number = 0; number < store.schema().size(); ++number) {
-    if (store.schema().slot(number).is_vacant) continue;
-    const VectorConfig* const wanted = VectorNamed(expected.vectors, stored.vectors[number].name);
-    if (wanted == nullptr || !IsSameVectorSpace(*wanted, stored.vectors[number])) return false;
-    ++count;
-  }
-  return count == expected.vectors.size() && stored.range == expected.range &&
+bool MatchesCollection(const Description& stored, const Description& expected) {
+  return HoldsVectors(stored, expected.vectors) && stored.range == expected.range &&
          stored.version == expected.version;
 }
 
@@ -72,7 +63,7 @@ StatusOr<std::unique_ptr<SnapshotStore>> SnapshotStore::Open(
   options.write_buffer_bytes = 1 << 20;
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
                            Store::Open(options, std::move(resources)));
-  if (store->description() == nullptr || !MatchesCollection(*store, expected)) {
+  if (store->description() == nullptr || !MatchesCollection(*store->description(), expected)) {
     return Corruption("the shard's vectors or hash range differ from those of its collection");
   }
   return std::unique_ptr<SnapshotStore>(new SnapshotStore(std::move(store)));
@@ -108,6 +99,10 @@ Status SnapshotStore::ForEachPoint(const std::function<Status(Point)>& visit) co
   return ForEachRecord([&](PointId id, std::string_view key, const RecordView& record) -> Status {
     VECTRON_ASSIGN_OR_RETURN(std::vector<NamedVector> vectors,
                              store_->ReadVectors(key, record.header, {}, nullptr));
+    // The collection that receives the point would reject a vector that it does not list.
+    std::erase_if(vectors, [&](const NamedVector& vector) {
+      return IsOrphaned(*VectorNamed(store_->description()->vectors, vector.name));
+    });
     return visit({std::move(id), std::move(vectors), std::string(record.payload)});
   });
 }

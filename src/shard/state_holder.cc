@@ -55,7 +55,6 @@ Status StateHolder::ChangeDescription(DescriptionPtr description, const ShardOpt
     stored.garbage.vector_count += old->index->Stats(number).live_count;
   }
   Store::PutState(stored, &batch);
-  VECTRON_RETURN_IF_ERROR(database.Write(batch));
 
   std::vector<StateHash> marks;
   {
@@ -66,16 +65,23 @@ Status StateHolder::ChangeDescription(DescriptionPtr description, const ShardOpt
   next->open_times = old->open_times;
   next->replay_from = old->replay_from;
   next->serveable_from = old->serveable_from;
-  next->sessions = std::move(old->sessions);
   next->index_applied = old->index_applied.load();
   next->checkpoint_applied = old->checkpoint_applied.load();
   next->is_described_in_log = old->is_described_in_log.load();
   next->checkpoint_policy.Request();
   // Until the next checkpoint, a restart may need the memory of the previous indexes.
   next->restart_reservation.Observe(old->index->MemoryBytes());
-  old->failure =
+  const Status superseded =
       MakeError(Reason::kUnavailable, "the shard's vectors changed during the operation");
+  // Swap before writing: a reader of the old state would take deleted values for corruption.
   Swap(next);
+  if (Status written = database.Write(batch); !written.ok()) {
+    next->failure = superseded;
+    Swap(old);
+    return written;
+  }
+  old->failure = superseded;
+  next->sessions = std::move(old->sessions);
   next->index->RetireIdsOf(*old->index);
   return OkStatus();
 }

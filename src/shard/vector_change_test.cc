@@ -4,6 +4,7 @@
 #include <chrono>
 #include <memory>
 #include <string>
+#include <thread>
 #include <utility>
 #include <vector>
 
@@ -150,6 +151,88 @@ TEST_F(VectorChangeTest, ReplicaCreatedFromANewerMapFollowsTheLog) {
   ASSERT_TRUE(Append(EncodeDescriptionCommand(original)).ok());
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
   EXPECT_EQ(Found("b"), 3);
+}
+
+TEST_F(VectorChangeTest, ReplicaCreatedWithAnAddedVectorKeepsItsValues) {
+  wanted_[1].added_version = 7;
+  options_.description.vectors = wanted_;
+  Start();
+  ASSERT_TRUE(Put(0, 3, {"a", "b"}));
+  Commit(7);
+  EXPECT_EQ(Found("b"), 3);
+}
+
+TEST_F(VectorChangeTest, FencesWithoutAChangeKeepTheState) {
+  Start();
+  ASSERT_TRUE(Put(0, 3, {"a", "b"}));
+  const DescriptionPtr before = shard_->description();
+  Commit(1);
+  Commit(kMapVersionsPerRecovery + 1);
+  EXPECT_TRUE(shard_->description() == before);
+}
+
+TEST_F(VectorChangeTest, KeepsAVectorWhoseAdditionAPlacementRecoveryLost) {
+  Start();
+  wanted_.push_back({.name = "c", .dimension = 2, .added_version = 5});
+  Commit(5);
+  ASSERT_TRUE(Put(0, 10, {"a", "c"}));
+  wanted_.pop_back();
+  EXPECT_FALSE(HoldsVectors(*shard_->description(), wanted_));
+  Commit(kMapVersionsPerRecovery + 4);
+  Commit(kMapVersionsPerRecovery + 5);
+  LosePower();
+  Start();
+  EXPECT_EQ(Found("c"), 10);
+
+  const std::string dir = dir_.Join("snapshot");
+  ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
+  const auto store = SnapshotStore::Open(dir, {.vectors = wanted_}, resources_);
+  ASSERT_TRUE(store.ok()) << store.status();
+  const auto expect_listed = [](Point point) {
+    EXPECT_EQ(point.vectors.size(), 1u);
+    return OkStatus();
+  };
+  EXPECT_TRUE((*store)->ForEachPoint(expect_listed).ok());
+
+  wanted_.push_back({.name = "c", .dimension = 2, .added_version = kMapVersionsPerRecovery + 6});
+  Commit(kMapVersionsPerRecovery + 6);
+  EXPECT_EQ(Found("c"), 10);
+  wanted_.pop_back();
+  Commit(kMapVersionsPerRecovery + 7);
+  EXPECT_EQ(Found("c"), -1);
+  ExpectHashIsValid();
+}
+
+TEST_F(VectorChangeTest, KeepsAVectorWhoseReplacementAPlacementRecoveryLost) {
+  options_.description.vectors[1].dimension = 3;
+  const std::vector<VectorConfig> recovered = options_.description.vectors;
+  Start();
+  wanted_[1].added_version = 5;
+  Commit(5);
+  ASSERT_TRUE(Put(0, 10, {"b"}));
+  wanted_ = recovered;
+  Commit(kMapVersionsPerRecovery + 4);
+  Commit(kMapVersionsPerRecovery + 5);
+  EXPECT_EQ(Found("b"), 10);
+  EXPECT_FALSE(HoldsVectors(*shard_->description(), wanted_));
+}
+
+TEST_F(VectorChangeTest, ReadsSucceedWhileAVectorIsRemoved) {
+  Start();
+  std::atomic<bool> is_done{false};
+  std::thread reader([&] {
+    const std::vector<PointId> ids = {IdOf(0)};
+    Status status;
+    while (status.ok() && !is_done) status = shard_->Get(ids, {.vectors = true}).status();
+    EXPECT_TRUE(status.ok()) << status;
+  });
+  for (uint64_t version = 1; version <= 50; ++version) {
+    EXPECT_TRUE(Put(0, 1, {"a", "b"}));
+    wanted_[1].added_version = version;
+    Commit(version);
+  }
+  is_done = true;
+  reader.join();
 }
 
 TEST_F(VectorChangeTest, RebuildKeepsConcurrentWrites) {

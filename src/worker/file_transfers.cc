@@ -149,8 +149,13 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   {
     VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
-    if (hosted->IsChangingVectors()) {
-      return MakeError(Reason::kUnavailable, "the shard is changing its vectors");
+    // This node's map may be older or newer than the backup's, so the request names the vectors.
+    VECTRON_ASSIGN_OR_RETURN(const shard::Description expected,
+                             shard::DecodeDescription(request.data));
+    const shard::DescriptionPtr description = hosted->shard->description();
+    if (description == nullptr || !shard::HoldsVectors(*description, expected.vectors)) {
+      return MakeError(Reason::kUnavailable,
+                       "the shard's vectors differ from those of its collection");
     }
     // The store's files are hard-linked, but the index is written anew.
     VECTRON_RETURN_IF_ERROR(storage::RequireFreeSpace(
@@ -158,6 +163,9 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
     VECTRON_ASSIGN_OR_RETURN(const shard::StateHash saved, hosted->shard->ExportSnapshot(dir));
     if (saved.index < request.read.min_index) {
       return MakeError(Reason::kUnavailable, "the replica was reopened during the export");
+    }
+    if (!shard::HasSameVectors(*description, *hosted->shard->description())) {
+      return MakeError(Reason::kUnavailable, "the shard's vectors changed during the export");
     }
     response->point_count = saved.point_count;
     // Otherwise, a corrupt file would get a valid hash, and only a restore would find out.

@@ -4,6 +4,7 @@
 #include <future>
 #include <limits>
 
+#include "shard/description.h"
 #include "worker/testing/worker_fixture.h"
 
 namespace vectron::worker {
@@ -77,6 +78,26 @@ TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
       }
     }
   }
+}
+
+// A backup's map may list a vector that this node has not heard of yet.
+TEST_F(WorkerTest, ExportRequiresTheVectorsOfTheBackup) {
+  StartWith({Collection("a", {16})});
+  ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
+  shard::Description expected{.vectors = Collection("a", {16}).config.vectors};
+  const auto export_shard = [&](uint64_t transfer) {
+    cluster::TransferRequest request;
+    request.route = RouteTo(16);
+    request.transfer = transfer;
+    request.step = cluster::TransferRequest::Step::kExport;
+    request.data = shard::EncodeDescription(expected);
+    return SyncCall<cluster::TransferResponse>(
+               [&](auto done) { worker_->TransferFiles(std::move(request), std::move(done)); })
+        .status();
+  };
+  EXPECT_EQ(export_shard(1), OkStatus());
+  expected.vectors.push_back({.name = "added", .dimension = 2});
+  EXPECT_EQ(ReasonOf(export_shard(2)), Reason::kUnavailable);
 }
 
 TEST_F(WorkerTest, SessionReadAheadOfReplicaWaits) {
