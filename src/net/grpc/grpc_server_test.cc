@@ -178,6 +178,22 @@ TEST_F(ServedCallsTest, DecompressesMessagesUpToTheLimit) {
   }
 }
 
+TEST_F(ServedCallsTest, MethodsWithoutCredentialsAcceptOnlySmallMessages) {
+  HealthCheckRequest request;
+  request.set_service(std::string(100'000, 'x'));
+  for (const char* method : {"/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch",
+                             "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo"}) {
+    for (const auto algorithm : {GRPC_COMPRESS_NONE, GRPC_COMPRESS_GZIP}) {
+      HealthCheckResponse response;
+      grpc::ClientContext context;
+      context.set_compression_algorithm(algorithm);
+      EXPECT_EQ(ReasonOf(FromGrpcStatus(Call(method, request, &response, &context))),
+                Reason::kRequestTooLarge)
+          << method;
+    }
+  }
+}
+
 TEST_F(ServedCallsTest, BoundsUnreadResponseBytes) {
   const std::string large(1'040'000, 'x');  // Just below the limit.
   HealthCheckRequest request;

@@ -303,6 +303,10 @@ void Http2Session::Advance(Http2Stream* stream) {
   if (WantsInput(*stream) && assembler.state() == State::kIncomplete) FeedPending(stream);
   switch (assembler.state()) {
     case State::kTooLarge:
+      if (assembler.message_bytes() <= options_.message_bytes_max) {
+        return Fail(stream, MakeError(Reason::kRequestTooLarge,
+                                      "the message exceeds the lower limit of this method"));
+      }
       return Fail(stream,
                   MakeError(Reason::kRequestTooLarge,
                             fmt::format("the message has {} bytes, the limit is {}",

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "base/check.h"
@@ -11,10 +12,24 @@
 #include "net/inflate.h"
 
 namespace vectron::net {
+namespace {
+
+// Health checks and reflection need no credential, and a stream keeps its request in memory for as
+// long as the client likes. Their requests contain only a name.
+constexpr size_t kPublicMessageBytesMax = 4 << 10;
+
+bool IsPublicMethod(const std::string& method) {
+  return method.starts_with("/grpc.health.") || method.starts_with("/grpc.reflection.");
+}
+
+}  // namespace
 
 Http2Stream* ServerCall::Make(std::shared_ptr<Http2Connection> connection, int32_t id,
                               CallHead head, size_t message_bytes_max, Shared* shared) {
   if (!shared->live.TryEnter(shared->calls_max)) return nullptr;
+  if (IsPublicMethod(head.method)) {
+    message_bytes_max = std::min(message_bytes_max, kPublicMessageBytesMax);
+  }
   auto* call =
       new ServerCall(std::move(connection), id, std::move(head), message_bytes_max, shared);
   return &call->stream_;
