@@ -13,10 +13,13 @@
 namespace vectron::api::qdrant_grpc {
 namespace {
 
+// Fills the deprecated flat form as well, because older clients read nothing else.
 void FillVector(const NamedVector& vector, pb::VectorOutput* out) {
   const float* const begin = vector.values.data();
   const float* const end = begin + vector.values.size();
+  out->mutable_data()->Add(begin, end);
   if (vector.vector_count > 0) {
+    out->set_vectors_count(vector.vector_count);
     const size_t size = vector.values.size() / vector.vector_count;
     for (const float* at = begin; at != end; at += size) {
       out->mutable_multi_dense()->add_vectors()->mutable_data()->Add(at, at + size);
@@ -27,6 +30,7 @@ void FillVector(const NamedVector& vector, pb::VectorOutput* out) {
     // An empty vector must be sparse, because dense vectors have a non-zero dimension.
     out->mutable_sparse()->mutable_values()->Add(begin, end);
     out->mutable_sparse()->mutable_indices()->Add(vector.indices.begin(), vector.indices.end());
+    *out->mutable_indices()->mutable_data() = out->sparse().indices();
   }
 }
 
@@ -58,7 +62,13 @@ class RecordFiller {
   Status Fill(const Record& record, Message* out) const {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(MemoryBytes(record) * work::kParsedByte));
     FillPointId(record.id, out->mutable_id());
-    if (vectors_.enabled) FillVectors(record.vectors, vectors_, out->mutable_vectors());
+    if (vectors_.enabled) {
+      FillVectors(record.vectors, vectors_, out->mutable_vectors());
+      // The report's charge covers only one of the two forms.
+      if (memory_ != nullptr) {
+        VECTRON_RETURN_IF_ERROR(memory_->Add(out->vectors().ByteSizeLong() / 2));
+      }
+    }
     if (record.order_value) FillOrderValue(*record.order_value, out->mutable_order_value());
     if (!payload_.enabled() || record.payload.empty()) return OkStatus();
     return FillPayload(record.payload, out->mutable_payload());
