@@ -388,6 +388,38 @@ def test_deprecated_methods_match_their_queries(clients):
         assert [group.id.string_value for group in groups] == [group.id for group in same.groups]
 
 
+def test_responses_have_vectors_in_the_flat_form_too(clients):
+    """Older clients read only that form."""
+    request = pb.GetPoints(collection_name="grpc", ids=[{"num": 1}], with_vectors={"enable": True})
+    [point] = clients["grpc"].grpc_points.Get(request, timeout=60).result
+    dense, sparse, multi = (point.vectors.vectors.vectors[n] for n in ("dense", "sparse", "multi"))
+    assert len(dense.data) == 4 and list(dense.data) == list(dense.dense.data)
+    assert not dense.HasField("indices") and not dense.HasField("vectors_count")
+    assert list(sparse.indices.data) == list(sparse.sparse.indices) != []
+    assert list(sparse.data) == list(sparse.sparse.values)
+    assert multi.vectors_count == len(multi.multi_dense.vectors) > 0
+    assert list(multi.data) == [x for each in multi.multi_dense.vectors for x in each.data]
+
+
+def test_deepest_filter_works_where_the_gateway_extends_it(clients, shared_server):
+    deep = {"must": [{"has_id": [1, 2]}]}
+    for _ in range(32):
+        deep = {"must": [deep]}
+    other = {"must": [{"has_id": [3]}]}
+    nearest = {"query": QUERY, "using": "dense"}
+
+    def post(route, **fields):
+        status, body = shared_server.http("POST", f"/collections/rest/{route}", nearest | fields)
+        assert status == 200, body
+        return body["result"]
+
+    groups = post("points/query/groups", group_by="color", filter=deep)["groups"]
+    assert sorted(hit["id"] for group in groups for hit in group["hits"]) == [1, 2]
+    for filters, expected in [([deep], [1, 2]), ([deep, other], [1, 2, 3])]:
+        found = post("points/query", prefetch=[nearest | {"filter": each} for each in filters])
+        assert sorted(hit["id"] for hit in found["points"]) == expected
+
+
 def test_snapshots(clients):
     created = clients["grpc"].create_snapshot("lookup")
     for client in clients.values():

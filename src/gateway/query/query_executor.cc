@@ -17,6 +17,7 @@
 #include "gateway/query/vector_lookup.h"
 #include "gateway/query/wait_group.h"
 #include "gateway/read_requests.h"
+#include "model/payload/filter.h"
 #include "model/payload/filter_analysis.h"
 #include "model/payload/filter_ref.h"
 #include "model/select.h"
@@ -53,12 +54,14 @@ std::vector<PointId> IdsOf(const std::vector<QueryNode*>& nodes) {
 }
 
 // Returns the disjunction of the prefetches' filters. Every hit of `node` came from one of them.
+// It only repeats their check, for points that changed since, so it is left out if it is too deep.
 FilterRef PrefetchFilter(const QueryNode& node) {
   std::vector<FilterRef> filters;
   for (const QueryNode* prefetch : node.prefetches) {
     filters.push_back(AllOf({prefetch->tree->filter, PrefetchFilter(*prefetch)}));
   }
-  return AnyOf(filters);
+  const FilterRef any = AnyOf(filters);
+  return any.shape().depth > kFilterDepthMax ? FilterRef() : any;
 }
 
 // Adds the text analysis options to a formula's conditions, as searches do for their filters.

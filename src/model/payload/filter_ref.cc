@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "model/payload/filter.h"
 #include "vectron/model/filter.pb.h"
 
 namespace vectron {
@@ -56,7 +57,17 @@ FilterRef SingleCondition(AddToClause add, const Fill& fill) {
   return FilterRef::Of(std::move(filter));
 }
 
-FilterRef CombineFilters(AddToClause add, const std::vector<FilterRef>& filters) {
+// Whether merging the clauses of two filters yields their conjunction.
+bool CanMergeClauses(const model::Filter& a, const model::Filter& b) {
+  const auto has_min_should = [](const model::Filter& filter) {
+    return filter.min_should_count() > 0 || !filter.min_should().empty();
+  };
+  return (a.should().empty() || b.should().empty()) && !(has_min_should(a) && has_min_should(b));
+}
+
+enum class Junction { kAll, kAny };
+
+FilterRef CombineFilters(Junction junction, const std::vector<FilterRef>& filters) {
   // Clients often repeat the same filter on a query and all of its prefetches.
   std::vector<FilterRef> distinct;
   for (const FilterRef& filter : filters) {
@@ -65,8 +76,18 @@ FilterRef CombineFilters(AddToClause add, const std::vector<FilterRef>& filters)
     }
   }
   if (distinct.size() == 1) return distinct.front();
+  const bool is_all = junction == Junction::kAll;
   model::Filter combined;
-  for (const FilterRef& filter : distinct) *(combined.*add)()->mutable_filter() = filter.message();
+  for (const FilterRef& filter : distinct) {
+    // An operand at the depth limit has no room for another level. The conditions of earlier
+    // operands are still evaluated first, which TenantScope relies on.
+    if (is_all && filter.shape().depth == kFilterDepthMax &&
+        CanMergeClauses(combined, filter.message())) {
+      combined.MergeFrom(filter.message());
+    } else {
+      *(is_all ? combined.add_must() : combined.add_should())->mutable_filter() = filter.message();
+    }
+  }
   return FilterRef::Of(std::move(combined));
 }
 
@@ -129,12 +150,12 @@ bool FilterRef::operator==(const FilterRef& other) const {
 FilterRef AllOf(FilterRef a, FilterRef b) { return AllOf({std::move(a), std::move(b)}); }
 
 FilterRef AllOf(const std::vector<FilterRef>& filters) {
-  return CombineFilters(&model::Filter::add_must, filters);
+  return CombineFilters(Junction::kAll, filters);
 }
 
 FilterRef AnyOf(const std::vector<FilterRef>& filters) {
   const bool is_all = std::find(filters.begin(), filters.end(), FilterRef()) != filters.end();
-  return is_all ? FilterRef() : CombineFilters(&model::Filter::add_should, filters);
+  return is_all ? FilterRef() : CombineFilters(Junction::kAny, filters);
 }
 
 FilterRef MatchAll() {

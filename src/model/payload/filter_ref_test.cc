@@ -55,11 +55,37 @@ TEST(FilterRefTest, CompilingRejectsMalformedMessagesFromPeers) {
   }
 }
 
+TEST(FilterRefTest, ConjunctionAddsNoLevelToTheDeepestFilter) {
+  // Matches the points that have `field`. An even number of negations cancels out.
+  const auto deepest = [](const std::string& clause, const std::string& field) {
+    std::string json = R"({"must_not":{"is_empty":{"key":")" + field + R"("}}})";
+    for (size_t i = 0; i < kFilterDepthMax; ++i) json = "{\"" + clause + "\":[" + json + "]}";
+    return JsonFilter(json);
+  };
+  const FilterRef tenant = WithField("t");
+  const FilterRef all = AllOf(tenant, AllOf({deepest("should", "a"), deepest("must", "b"),
+                                             deepest("must_not", "c"), WithField("d")}));
+  EXPECT_EQ(FilterRef::Of(all.message().must(0).filter()), tenant);
+  const StatusOr<Filter> filter = CompileFilter(all);
+  ASSERT_TRUE(filter.ok()) << filter.status();
+  const std::string complete = R"({"t":1,"a":1,"b":1,"c":1,"d":1})";
+  EXPECT_TRUE(*Matches(*filter, {.payload = complete}));
+  for (const char field : std::string("tabcd")) {
+    std::string payload = complete;
+    payload[payload.find(field)] = 'x';
+    EXPECT_FALSE(*Matches(*filter, {.payload = payload})) << field;
+  }
+  // Merging these would yield their disjunction.
+  EXPECT_EQ(ReasonOf(CompileFilter(AllOf(deepest("should", "a"), deepest("should", "b"))).status()),
+            Reason::kLimitExceeded);
+}
+
 TEST(FilterRefTest, LimitsApplyToCombinedFilters) {
   FilterRef deep = MatchAll();
   for (size_t i = 1; i < kFilterDepthMax; ++i) deep = AllOf(deep, WithVector("v"));
   EXPECT_TRUE(CompileFilter(deep).ok());
-  EXPECT_EQ(ReasonOf(CompileFilter(AllOf(deep, WithVector("v"))).status()), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(CompileFilter(AnyOf({deep, WithVector("v")})).status()),
+            Reason::kLimitExceeded);
   model::Filter wide;
   for (size_t i = 0; i <= kFilterConditionsMax; ++i) wide.add_should()->set_has_vector("v");
   EXPECT_EQ(ReasonOf(CompileFilter(FilterRef::Of(wide)).status()), Reason::kLimitExceeded);
