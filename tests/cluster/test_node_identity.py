@@ -35,6 +35,34 @@ def test_all_nodes_change_addresses_at_once(cluster, make_collection):
     assert sorted(known_addresses) == sorted(moved.values())
 
 
+def test_member_mistaken_for_a_copy_returns_with_moved_from(cluster, make_collection):
+    make_collection(cluster.nodes[0])
+    put(cluster.nodes[0], 1, 11)
+    cluster.wait_healthy()
+    first, _, node = cluster.nodes
+    assert node.stop() == 0
+    old = node.internal_address
+    ports = local_cluster.free_ports(3)
+    peers = [f"127.0.0.1:{port}" for port in ports]
+    node.fixed_ports["internal"] = ports[0]
+    node.args[node.args.index("--internal-listen") + 1] = peers[0]
+    node.args[node.args.index("--peers") + 1] = ",".join(peers)
+    node.spawn()
+    deadline = time.monotonic() + 60
+    while "starting shards from the cached cluster map" not in node.log():
+        assert time.monotonic() < deadline, node.log_tail()
+        time.sleep(0.1)
+    assert f"restart it with --moved-from {old}" in node.log()
+    node.kill9()
+
+    peers[1:] = [other.internal_address for other in cluster.nodes[:2]]
+    node.args[node.args.index("--peers") + 1] = ",".join(peers)
+    node.args += ["--moved-from", old]
+    node.start()
+    put(first, 1, 12)
+    assert get(node, 1) == 12
+
+
 def swap_internal_addresses(one, other):
     """Swaps the internal addresses of two stopped nodes."""
     for node in (one, other):

@@ -56,7 +56,14 @@ Status ResolveAddressChange(const ServeConfig& config, Identity* identity) {
   if (is_only_node && config.peers.empty() && config.join.empty()) return OkStatus();
   if (config.copy_name.empty() && config.moved_from.empty() && HasOnlyNewPeers(config, *identity)) {
     const std::string peers = fmt::format("{}", fmt::join(config.peers, ","));
-    return BecomeCopy(fmt::format("{:016x}", XXH3_64bits(peers.data(), peers.size())), identity);
+    const std::string name = fmt::format("{:016x}", XXH3_64bits(peers.data(), peers.size()));
+    VECTRON_LOG_WARN(
+        "--peers has only new addresses, so this data directory is taken for a copy, which cannot "
+        "reach the original nodes. If the node has only moved, restart it with --moved-from {}. If "
+        "the copy has already become ready, that has no effect: restart the other nodes with "
+        "--copy-name {} instead",
+        recorded, name);
+    return BecomeCopy(name, identity);
   }
   return InvalidArgument(fmt::format(
       "{0} belongs to node {1} of cluster {2} at {3}, but this process advertises {4}. If that "

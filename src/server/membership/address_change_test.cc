@@ -70,6 +70,12 @@ TEST_F(AddressChangeTest, NodesWithTheSameNewPeersFormOneCopy) {
   EXPECT_NE(StartAt("x", {"x:1", "z:1"}), copy);
 }
 
+TEST_F(AddressChangeTest, MemberThatWasLeftBehindFollowsACopyByItsName) {
+  const std::string copy = StartAt("x", {"x:1", "y:1"});
+  config_.copy_name = copy.substr(copy.find('/') + 1);
+  EXPECT_EQ(StartAt("a", {"a:1", "y:1"}), copy);
+}
+
 TEST_F(AddressChangeTest, StandaloneNodeStartsAnywhereUnlessItHasSeeds) {
   identity_.last_seen_nodes.pop_back();
   EXPECT_EQ(StartAt("x"), "c1");
