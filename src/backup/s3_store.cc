@@ -160,7 +160,7 @@ class S3ObjectSource final : public ByteSource {
   }
 
   Status FetchPart() {
-    part_ = std::string();
+    std::string().swap(part_);
     S3Request request{.method = "GET", .key = key_};
     request.headers.push_back(
         fmt::format("Range: bytes={}-{}", fetched_bytes_, fetched_bytes_ + kS3PartBytes - 1));

@@ -46,7 +46,7 @@ class ValueCall final : public net::CallHandler {
     may_run_inline_ = may_run_inline;
     if (!ok) return Finish(InvalidArgument("the call has no request message"));
     StatusOr<Request> request = Decode<Request>(bytes_);
-    bytes_ = std::string();
+    std::string().swap(bytes_);
     if (!request.ok()) return Finish(request.status());
     serve_(this, *std::move(request));
   }

@@ -136,7 +136,7 @@ size_t OutgoingMessage::Take(char* out, size_t bytes_max) {
     unsent_bytes_ -= part;
     consumed += part;
   }
-  if (unsent_bytes_ == 0) message_ = std::string();
+  if (unsent_bytes_ == 0) std::string().swap(message_);
   return consumed;
 }
 

@@ -83,7 +83,7 @@ class MessageAssembler {
   // Returns the message and starts the next one. Requires state kComplete.
   std::string Take();
   // Frees the buffered part of a message that is no longer needed.
-  void Drop() { message_ = std::string(); }
+  void Drop() { std::string().swap(message_); }
 
  private:
   void OnPrefix();

@@ -351,7 +351,7 @@ void Http2Session::StopInput(Http2Stream* stream) {
   if (stream->is_open_) {
     nghttp2_session_consume_stream(http_.get(), stream->id_, stream->pending().size());
   }
-  stream->pending_ = std::string();
+  std::string().swap(stream->pending_);
   stream->pending_begin_ = 0;
   stream->assembler_.Drop();
   Count(stream);

@@ -99,7 +99,7 @@ class UnaryCall final : public CallHandler {
     }
     request_ = google::protobuf::Arena::CreateMessage<Request>(&arena_);
     const Status parsed = parse_ ? parse_(this, bytes_, request_) : ParseMessage(bytes_, request_);
-    bytes_ = std::string();
+    std::string().swap(bytes_);
     if (!parsed.ok()) return call_->Finish(ToGrpcStatus(parsed));
     serve_(this);
   }
@@ -142,7 +142,7 @@ class StreamCall : public CallHandler {
   }
   void OnRead(bool ok, bool /*may_run_inline*/) final {
     malformed_ = ok && !Parse(bytes_, reading_);
-    bytes_ = std::string();
+    std::string().swap(bytes_);
     OnReadDone(ok && !malformed_);
   }
 
