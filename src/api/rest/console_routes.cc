@@ -33,7 +33,8 @@ const char* ConsoleMediaType(std::string_view name) {
 void SendConsoleFile(std::span<const ConsoleFile> files, std::string_view name, Call* call) {
   for (const ConsoleFile& file : files) {
     if (file.name != name) continue;
-    const char* caching = name == kConsoleIndex ? "no-cache" : "max-age=31536000, immutable";
+    // The bundler puts a content hash in every name except those of the pages.
+    const char* caching = name.ends_with(".html") ? "no-cache" : "max-age=31536000, immutable";
     return call->Send({.content_type = ConsoleMediaType(name),
                        .body = std::string(file.content),
                        .headers = {{"Cache-Control", caching},
