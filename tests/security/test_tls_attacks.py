@@ -42,7 +42,7 @@ def test_clients_can_verify_the_server(tls_server, files, foreign, port):
     handshake(tls_server, port, files.ca_cert, pair=(files.cert, files.key)).close()
     with pytest.raises(ssl.SSLCertVerificationError, match="Hostname mismatch"):
         handshake(tls_server, port, files.ca_cert, "other.example")
-    with pytest.raises(ssl.SSLCertVerificationError, match="issuer"):
+    with pytest.raises(ssl.SSLCertVerificationError, match="local issuer|self-signed"):
         handshake(tls_server, port, foreign.ca_cert)
 
 
@@ -106,7 +106,7 @@ def test_commands_speak_tls(tls_server, files, foreign, run, vectors):
     ]:
         done = run(*status, *flags)
         assert done.returncode != 0 and error in done.stderr, done.stderr
-    tls_server.client("bench", "ingest", "--input", vectors.queries)
+    tls_server.client("bench", "ingest", "--create", "--input", vectors.queries)
 
 
 def test_stalled_handshakes_are_closed(tls_server):
