@@ -93,6 +93,103 @@ def test_kill_during_a_job_leaves_all_or_nothing(cluster, kind, victim):
     ok(node, "DELETE", f"/collections/{name}")
 
 
+def test_a_restored_collection_survives_restarts_and_a_leader_kill(cluster):
+    def check(expected):
+        for node in cluster.running:
+            assert contents(node, "durable") == expected
+
+    def check_all_replicas(expected):
+        cluster.wait_healthy()
+        check(expected)
+        cluster.check_replicas()
+        compared = cluster.nodes[0].client("admin", "verify", "--collection", "durable").stdout
+        assert compared.count("equal") == 9, compared
+
+    backup(cluster.nodes[0], "restore", "base", "--as=durable", "--replication-factor=3")
+    for node in cluster.nodes:
+        node.kill9()
+    cluster.up()
+    check_all_replicas(cluster.shoes)
+
+    shard = next(each for each in cluster.shards() if each["collection"] == "durable")
+    cluster.node_of(shard["leader_node_id"]).kill9()
+    check(cluster.shoes)
+    upsert(cluster.running[0], "durable", range(990, 1020), seed=2)
+    written = contents(cluster.running[0], "durable")
+    assert len(written["points"]) == len(cluster.shoes["points"]) + 20
+    cluster.up()
+    check_all_replicas(written)
+
+    cluster.down()
+    cluster.up()
+    check_all_replicas(written)
+    ok(cluster.nodes[0], "DELETE", "/collections/durable")
+
+
+@pytest.mark.parametrize("shard_count", [2, 3], ids=["same_shards", "other_shards"])
+def test_restore_after_adding_and_removing_vectors(server, shard_count):
+    ids = range(100)
+
+    def add(collection, name, size):
+        dense = {"size": size, "distance": "Dot"}
+        ok(server, "PUT", f"/collections/{collection}/vectors/{name}", {"dense": dense})
+
+    def write(collection, name, size, ids):
+        points = [{"id": i, "vector": {name: [i + 1] * size}} for i in ids]
+        ok(server, "PUT", f"/collections/{collection}/points/vectors", {"points": points})
+
+    def state(collection):
+        path = f"/collections/{collection}"
+        vectors = ok(server, "GET", path)["config"]["params"]["vectors"]
+        nearest = {}
+        for name, params in vectors.items():
+            query = {"query": [1] * params["size"], "using": name, "limit": len(ids)}
+            hits = ok(server, "POST", f"{path}/points/query", query | {"params": {"exact": True}})
+            nearest[name] = [hit["id"] for hit in hits["points"]]
+        points = ok(server, "POST", f"{path}/points/scroll", {"limit": 200, "with_vector": True})
+        return {"vectors": vectors, "nearest": nearest, "points": points["points"]}
+
+    saved = {}
+
+    def save(name, **counts):
+        saved[name] = state("c")
+        assert {vector: len(hits) for vector, hits in saved[name]["nearest"].items()} == counts
+        backup(server, "create", name)
+
+    vectors = {"old": {"size": 2, "distance": "Dot"}}
+    ok(server, "PUT", "/collections/c", {"vectors": vectors, "shard_number": 2})
+    points = [{"id": i, "vector": {"old": [i, 1]}} for i in ids]
+    ok(server, "PUT", "/collections/c/points", {"points": points})
+    add("c", "new", 3)
+    write("c", "new", 3, ids[:60])
+    save("added", old=100, new=60)
+    ok(server, "DELETE", "/collections/c/vectors/old")
+    save("removed", new=60)
+    add("c", "old", 4)
+    write("c", "old", 4, ids[50:70])
+    save("added-again", old=20, new=60)
+
+    for name, expected in saved.items():
+        backup(server, "restore", name, "--as", name, f"--shards={shard_count}")
+        assert state(name) == expected
+
+    # A restored collection can change its vectors, and removed values do not come back.
+    add("removed", "old", 2)
+    write("removed", "old", 2, [7])
+    ok(server, "DELETE", "/collections/added/vectors/new")
+    add("added", "new", 3)
+    saved |= {name: state(name) for name in ("added", "removed")}
+    assert saved["removed"]["nearest"]["old"] == [7]
+    assert saved["added"]["nearest"]["new"] == []
+    assert all(list(point["vector"]) == ["old"] for point in saved["added"]["points"])
+    server.kill9()
+    server.start()
+    assert {name: state(name) for name in saved} == saved
+
+    backup(server, "restore", "added-again", "--as=added", "--replace")
+    assert state("added") == saved["added-again"]
+
+
 def test_later_backups_reuse_files_and_outlive_earlier_ones(server):
     before = fill(server, "shoes", 1000)
     assert backup(server, "create", "first")["reused_bytes"] == 0
