@@ -4,6 +4,7 @@ import subprocess
 
 import pytest
 from backup_helpers import (
+    DIMENSION,
     backup,
     backup_names,
     contents,
@@ -62,37 +63,6 @@ def test_restore_with_another_name_and_layout(cluster, shard_count, replica_coun
     ok(node, "DELETE", f"/collections/{name}")
 
 
-@pytest.mark.parametrize("victim", ["coordinator", "worker"])
-@pytest.mark.parametrize("kind", ["create", "restore"])
-def test_kill_during_a_job_leaves_all_or_nothing(cluster, kind, victim):
-    node, name = cluster.nodes[0], f"{kind}-{victim}"
-    killed = node if victim == "coordinator" else cluster.nodes[1]
-    if kind == "create":
-        command = ("create", name, "--collection=shoes")
-        job = ok(node, "POST", "/backups?wait=false", {"name": name, "collections": ["shoes"]})
-    else:
-        command = ("restore", "base", "--as", name)
-        job = ok(node, "POST", "/backups/base/restore?wait=false", {"new_name": name})
-
-    def poll():
-        return ok(node, "GET", f"/backup-jobs/{job['id']}")
-
-    eventually(lambda: (now := poll())["done_bytes"] > 0 or "finished_at" in now)
-    killed.kill9()
-    cluster.up()
-    if killed is node:
-        assert node.http("GET", f"/backup-jobs/{job['id']}")[0] == 404
-    else:
-        eventually(lambda: "finished_at" in poll(), timeout_s=120)
-    if not (name in backup_names(node) if kind == "create" else exists(node, name)):
-        assert killed is node or poll()["error"]
-        backup(node, *command)
-    if kind == "create":
-        backup(node, "restore", name, "--as", name, "--replication-factor=1")
-    assert contents(node, name) == contents(node, "shoes") == cluster.shoes
-    ok(node, "DELETE", f"/collections/{name}")
-
-
 def test_a_restored_collection_survives_restarts_and_a_leader_kill(cluster):
     def check(expected):
         for node in cluster.running:
@@ -124,6 +94,37 @@ def test_a_restored_collection_survives_restarts_and_a_leader_kill(cluster):
     cluster.up()
     check_all_replicas(written)
     ok(cluster.nodes[0], "DELETE", "/collections/durable")
+
+
+@pytest.mark.parametrize("victim", ["coordinator", "worker"])
+@pytest.mark.parametrize("kind", ["create", "restore"])
+def test_kill_during_a_job_leaves_all_or_nothing(cluster, kind, victim):
+    node, name = cluster.nodes[0], f"{kind}-{victim}"
+    killed = node if victim == "coordinator" else cluster.nodes[1]
+    if kind == "create":
+        command = ("create", name, "--collection=shoes")
+        job = ok(node, "POST", "/backups?wait=false", {"name": name, "collections": ["shoes"]})
+    else:
+        command = ("restore", "base", "--as", name)
+        job = ok(node, "POST", "/backups/base/restore?wait=false", {"new_name": name})
+
+    def poll():
+        return ok(node, "GET", f"/backup-jobs/{job['id']}")
+
+    eventually(lambda: (now := poll())["done_bytes"] > 0 or "finished_at" in now)
+    killed.kill9()
+    cluster.up()
+    if killed is node:
+        assert node.http("GET", f"/backup-jobs/{job['id']}")[0] == 404
+    else:
+        eventually(lambda: "finished_at" in poll(), timeout_s=120)
+    if not (name in backup_names(node) if kind == "create" else exists(node, name)):
+        assert killed is node or poll()["error"]
+        backup(node, *command)
+    if kind == "create":
+        backup(node, "restore", name, "--as", name, "--replication-factor=1")
+    assert contents(node, name) == contents(node, "shoes") == cluster.shoes
+    ok(node, "DELETE", f"/collections/{name}")
 
 
 @pytest.mark.parametrize("shard_count", [2, 3], ids=["same_shards", "other_shards"])
@@ -191,11 +192,21 @@ def test_restore_after_adding_and_removing_vectors(server, shard_count):
 
 
 def test_later_backups_reuse_files_and_outlive_earlier_ones(server):
+    def stored_bytes():
+        return sum(path.stat().st_size for path in (server.data_dir / "backups/files").iterdir())
+
     before = fill(server, "shoes", 1000)
-    assert backup(server, "create", "first")["reused_bytes"] == 0
+    # RocksDB rewrites a new bottommost table once after a read, to zero its sequence numbers.
+    # Compacting first keeps that from happening between the two backups.
+    server.client("admin", "compact", "--collection", "shoes")
+    first = backup(server, "create", "first")
+    assert first["reused_bytes"] == 0
     upsert(server, "shoes", [1, 2, 2000], seed=2)
     after = contents(server, "shoes")
-    assert backup(server, "create", "second")["reused_bytes"] > 500 * 32 * 4  # most of the vectors
+    second = backup(server, "create", "second")
+    # The index is uploaded again. Of the other files, only the table of vectors is this large.
+    assert second["reused_bytes"] > len(before["points"]) * DIMENSION * 4
+    assert stored_bytes() == first["total_bytes"] + second["total_bytes"] - second["reused_bytes"]
     assert "already exists" in run_backup(server, "create", "second").stderr
 
     assert run_backup(server, "restore", "first").returncode == 1
