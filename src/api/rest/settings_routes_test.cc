@@ -49,6 +49,22 @@ TEST_F(SettingsRoutesTest, TuningHintsAreMergedAndShown) {
   EXPECT_THAT(Info(), HasSubstr(R"("quantization_config":{"product":{"compression":"x8"}})"));
 }
 
+TEST_F(SettingsRoutesTest, OnDiskIsShownOnceItIsSet) {
+  EXPECT_THAT(Info(), HasSubstr(R"("a":{"size":2,"distance":"Dot"})"));
+  for (const char* value : {"false", "true", "false"}) {
+    Change(std::string(R"({"vectors":{"a":{"on_disk":)") + value + "}}}");
+    EXPECT_THAT(Info(), HasSubstr(std::string(R"("a":{"size":2,"distance":"Dot","on_disk":)") +
+                                  value + "}"));
+  }
+}
+
+TEST_F(SettingsRoutesTest, Turbo4DatatypeIsAcceptedAndShown) {
+  const std::string vectors =
+      R"("vectors":{"size":2,"distance":"Dot","datatype":"turbo4","on_disk":false})";
+  ASSERT_EQ(Result("PUT", "/collections/d", "{" + vectors + "}"), "true");
+  EXPECT_THAT(Result("GET", "/collections/d"), HasSubstr(vectors));
+}
+
 TEST_F(SettingsRoutesTest, UnnamedAndNamedVectorsAreShownTogether) {
   const std::string vectors =
       R"("vectors":{"":{"size":1,"distance":"Dot"},"b":{"size":2,"distance":"Dot"}})";

@@ -49,6 +49,8 @@ Status ReadDatatype(JsonReader* json, Datatype* datatype) {
   if (json->TryNull()) return OkStatus();
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+  // A lossy storage format of Qdrant's. It is kept as a tuning hint, and the values as float32.
+  if (name == "turbo4") return OkStatus();
   const auto* found = std::find(std::begin(kDatatypeNames), std::end(kDatatypeNames), name);
   if (found == std::end(kDatatypeNames)) {
     return json->Unsupported("the supported datatypes are float32, float16 and uint8");
@@ -370,6 +372,8 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
 void WriteConfig(const gateway::CollectionReport& report, JsonWriter* json) {
   TuningHints hints(report.info.attributes.tuning_hints);
   for (const VectorConfig& vector : report.info.config.vectors) {
+    if (vector.on_disk) hints.Hide("vectors/" + vector.name + "/on_disk");
+    if (vector.datatype != Datatype::kFloat32) hints.Hide("vectors/" + vector.name + "/datatype");
     if (vector.is_sparse() || vector.quantization != Quantization::kNone) continue;
     hints.Hide("config/quantization_config");
     hints.Hide("vectors/" + vector.name + "/quantization_config");

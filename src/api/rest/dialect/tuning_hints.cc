@@ -94,6 +94,11 @@ bool IsShownAnyway(std::string_view name, std::string_view value) {
   return name == "max_optimization_threads" && value == R"("auto")";
 }
 
+// Whether a vector's real settings cannot tell this value from an absent one.
+bool IsStoredAsDefault(std::string_view name, std::string_view value) {
+  return (name == "on_disk" && value == "false") || (name == "datatype" && value == R"("turbo4")");
+}
+
 // Writes the hints of a request as the members of a patch.
 class HintCollector {
  public:
@@ -124,7 +129,9 @@ class HintCollector {
     for (const auto& [vector, settings] : vectors) {
       VECTRON_ASSIGN_OR_RETURN(const RawMembers members, RawMembersOf(settings));
       for (const auto& [name, value] : members) {
-        VECTRON_RETURN_IF_ERROR(Member("vectors/" + vector + "/", name, value));
+        const std::string prefix = "vectors/" + vector + "/";
+        VECTRON_RETURN_IF_ERROR(IsStoredAsDefault(name, value) ? Hint(prefix, name, value)
+                                                               : Member(prefix, name, value));
       }
     }
     return OkStatus();
