@@ -179,6 +179,22 @@ def test_download_of_a_corrupt_snapshot_ends_early(server):
         httpx.get(f"{server.http_url}/collections/shoes/snapshots/{name}")
 
 
+def test_requests_that_do_not_wait_are_accepted_without_a_result(server):
+    def send(method, path, body=None):
+        status, response = server.http(method, f"{path}?wait=false", body)
+        assert (status, response["status"]) == (202, "accepted")
+        assert "result" not in response
+
+    fill(server, "shoes", 10)
+    snapshots = "/collections/shoes/snapshots"
+    send("POST", snapshots)
+    name = eventually(lambda: ok(server, "GET", snapshots))[0]["name"]
+    send("PUT", "/collections/copy/snapshots/recover", {"location": name})
+    eventually(lambda: exists(server, "copy"))
+    send("DELETE", f"{snapshots}/{name}")
+    eventually(lambda: backup_names(server) == [])
+
+
 def test_openapi_examples_and_responses(node):
     spec = json.loads((ROOT / "src/api/rest/openapi.json").read_text())
     values = {"collection_name": "shoes", "backup_name": "monday"}

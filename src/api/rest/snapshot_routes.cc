@@ -1,6 +1,7 @@
 #include <absl/strings/match.h>
 #include <fmt/format.h>
 
+#include <chrono>
 #include <memory>
 #include <optional>
 #include <string>
@@ -38,6 +39,24 @@ void RunForCollection(const RestContext& context, const CallPtr& call, ThreadPoo
   call->session()->FindCollection(call->param(0),
                                   {.deadline = DeadlineOf(*call, context.default_timeout)},
                                   ThenAlways<cluster::CollectionInfo>(call, next));
+}
+
+// The response to a request with wait=false, whose job is queued and has no result yet.
+void SendAccepted(const RestContext& context, const CallPtr& call) {
+  const std::chrono::duration<double> elapsed = context.clock->Now() - call->request().received_at;
+  HttpResponse response;
+  response.status = 202;
+  JsonWriter json(&response.body);
+  json.Begin('{').Key("status").Value("accepted").Key("time").Value(elapsed.count()).End('}');
+  call->Send(std::move(response));
+}
+
+// Runs a job whose result is `true`.
+void RunSnapshotJob(const RestContext& context, const CallPtr& call, bool wait,
+                    const JobStarter& start) {
+  RunBackupJob(call, wait, start, [&context, call, wait](const backup::JobInfo&) {
+    wait ? call->SendOk("true") : SendAccepted(context, call);
+  });
 }
 
 std::string WriteSnapshot(const backup::SnapshotInfo& info) {
@@ -115,7 +134,7 @@ void RestoreSnapshot(const RestContext& context, const CallPtr& call, const back
     return context.backups->Restore({.backup = ref, .new_name = call->param(0), .replace = true},
                                     std::move(done));
   };
-  RunBackupJob(call, wait, start, [call](const backup::JobInfo&) { call->SendOk("true"); });
+  RunSnapshotJob(context, call, wait, start);
 }
 
 void CreateSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
@@ -123,7 +142,7 @@ void CreateSnapshot(const RestContext& context, const CallPtr& call, const Backu
     return backup::CreateSnapshot(context.backups, call->param(0), *context.clock, std::move(done));
   };
   RunBackupJob(call, params.wait, start, [&context, call, params](const backup::JobInfo& job) {
-    if (!params.wait) return call->SendOk("null");
+    if (!params.wait) return SendAccepted(context, call);
     RunBlocking(context.backup_pool, call, [&context, call, ref = job.backup]() -> Status {
       VECTRON_ASSIGN_OR_RETURN(const auto info, backup::DescribeSnapshot(context.backups, ref));
       call->SendOk(WriteSnapshot(info));
@@ -152,8 +171,7 @@ void DeleteSnapshot(const RestContext& context, const CallPtr& call, const Backu
     const auto start = [&](Callback<backup::JobInfo> done) {
       return context.backups->Delete(backup::SnapshotRef(call->param(1)), std::move(done));
     };
-    RunBackupJob(call, params.wait, start,
-                 [call](const backup::JobInfo&) { call->SendOk("true"); });
+    RunSnapshotJob(context, call, params.wait, start);
     return OkStatus();
   };
   RunForCollection(context, call, context.backup_pool, remove);

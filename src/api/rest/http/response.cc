@@ -136,6 +136,7 @@ std::string_view HttpStatusText(int status) {
   };
   constexpr Text kTexts[] = {
       {200, "OK"},
+      {202, "Accepted"},
       {204, "No Content"},
       {400, "Bad Request"},
       {401, "Unauthorized"},
