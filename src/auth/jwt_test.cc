@@ -41,7 +41,7 @@ TEST(JwtTest, ConvertsTheClaims) {
   EXPECT_EQ(principal->AccessTo("b"), Access::kWrite);
   EXPECT_EQ(principal->AccessTo("c"), Access::kWrite);
   EXPECT_EQ(principal->AccessTo("d"), Access::kNone);
-  EXPECT_THAT(principal->indexable, testing::ElementsAre("b"));
+  EXPECT_THAT(principal->indexable, ::testing::ElementsAre("b"));
   EXPECT_EQ(principal->witness.value().collection, "users");
 }
 

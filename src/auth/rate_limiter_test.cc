@@ -16,7 +16,8 @@ TEST(RateLimiterTest, AllowsOneMinutesWorthAndThenRefillsEvenly) {
   for (int i = 0; i < 6; ++i) ASSERT_TRUE(limiter.Admit("a", 6, "the limit", start).ok());
   const Status rejected = limiter.Admit("a", 6, "the limit", start + seconds(3));
   EXPECT_EQ(ReasonOf(rejected), Reason::kRateLimited);
-  EXPECT_THAT(DetailsOf(rejected), testing::ElementsAre(testing::Pair("retry_after_ms", "7000")));
+  EXPECT_THAT(DetailsOf(rejected),
+              ::testing::ElementsAre(::testing::Pair("retry_after_ms", "7000")));
   EXPECT_TRUE(limiter.Admit("b", 6, "the limit", start + seconds(3)).ok());
   // The rejected request took no token.
   EXPECT_TRUE(limiter.Admit("a", 6, "the limit", start + seconds(10)).ok());
