@@ -252,7 +252,7 @@ TEST(ValidationTest, ChecksSearches) {
   EXPECT_EQ(search({.vector = {1, 0}}), "");
   EXPECT_EQ(search({.vector = {1}}), "vector: dimension 1, expected 2");
   EXPECT_EQ(search({.vector = {1, kNaN}}), "vector: component 1 is NaN");
-  EXPECT_THAT(search({.vector = {0, 0}}), HasSubstr("zero"));
+  EXPECT_EQ(search({.vector = {0, 0}}), "");  // A zero vector scores 0 under Cosine.
   EXPECT_EQ(search({.vector_name = "x", .vector = {1, 0}}),
             "collection 'c' has no vector 'x', it has ''");
   EXPECT_EQ(search({.vector = {1, 0}, .k = 0}), "k is 0, it must be at least 1");

@@ -135,6 +135,7 @@ class ValueFiller {
   void Fill(cluster::ClusterMap* map) {
     FillFields(map);
     for (auto& [name, info] : map->collections) info.config.name = name;
+    for (auto& [hash, key] : map->api_keys) key.secret_hash = hash;
   }
   // These fields are not serialized.
   void Fill(consensus::GroupMessage* message) {

@@ -375,7 +375,8 @@ TEST_F(TlsChannelTest, CarriesSmallAndLargeCalls) {
       ASSERT_TRUE(result.response == text);
     }
   });
-  Rejection(MakeChannel(server_->address()));
+  EXPECT_THAT(Call(MakeChannel(server_->address()), "x").end.status.error_message(),
+              HasSubstr("this port requires TLS"));
 }
 
 TEST_F(TlsChannelTest, VerifiesServerCertificateAndName) {
