@@ -94,9 +94,9 @@ std::string HashApiKeySecret(std::string_view secret) {
 
 Status ValidateApiKey(const ApiKey& key) {
   if (!IsPlainName(key.name, kApiKeyNameBytesMax, "_-.") || key.name.front() == '.') {
-    return InvalidArgument(absl::StrCat("the name of an API key must have 1 to ",
-                                        kApiKeyNameBytesMax,
-                                        " letters, digits, '_', '-' or '.', and not begin with '.'"));
+    return InvalidArgument(
+        absl::StrCat("the name of an API key must have 1 to ", kApiKeyNameBytesMax,
+                     " letters, digits, '_', '-' or '.', and not begin with '.'"));
   }
   if (key.secret_hash.size() != kApiKeyHashBytes) {
     return InvalidArgument("the hash of an API key must be a SHA-256 digest");
