@@ -1,8 +1,11 @@
 """Fixtures for the tests of vectron-data."""
 
+import json
 import subprocess
 import types
 
+import grpc
+import numpy as np
 import pytest
 from data_support import Tool
 
@@ -14,6 +17,40 @@ def tool(shared_server, tmp_path, monkeypatch):
     for variable in ("VECTRON_API_KEY", "QDRANT_API_KEY"):
         monkeypatch.delenv(variable, raising=False)
     return Tool(shared_server)
+
+
+def _vectors(record):
+    """Returns the vectors of a gRPC record in the shape that REST uses."""
+    vectors = {"": list(record.vector)} if record.vector else {}
+    for vector in record.vectors:
+        values = list(vector.values)
+        if vector.vector_count:
+            values = np.reshape(values, (vector.vector_count, -1)).tolist()
+        elif vector.indices:
+            values = {"indices": list(vector.indices), "values": values}
+        vectors[vector.name] = values
+    return vectors[""] if list(vectors) == [""] else vectors
+
+
+@pytest.fixture(scope="session")
+def stored_points(grpc_api):
+    """stored_points(server, name) returns points by id. REST would normalize Cosine vectors."""
+
+    def read(server, name):
+        select = {"payload": True, "vectors": True}
+        request = grpc_api.messages.ScrollRequest(collection=name, limit=1000, select=select)
+        with grpc.insecure_channel(server.grpc_address) as channel:
+            page = grpc_api.stub(channel).Scroll(request, timeout=30)
+        assert not page.HasField("next")
+        return {
+            record.id.text or record.id.number: {
+                "vector": _vectors(record),
+                "payload": json.loads(record.payload or "{}"),
+            }
+            for record in page.points
+        }
+
+    return read
 
 
 @pytest.fixture(scope="session")

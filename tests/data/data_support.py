@@ -70,13 +70,6 @@ def rest(server, method, path, body=None):
     return response["result"]
 
 
-def stored_points(server, name):
-    """Returns the points as REST shows them, by id."""
-    body = {"limit": 1000, "with_payload": True, "with_vector": True}
-    page = rest(server, "POST", f"/collections/{name}/points/scroll", body)
-    return {point.pop("id"): point for point in page["points"]}
-
-
 def write_jsonl(path, rows):
     """Writes strings as they are, and other rows as JSON."""
     path.write_text("".join((r if isinstance(r, str) else json.dumps(r)) + "\n" for r in rows))

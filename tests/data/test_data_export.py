@@ -122,6 +122,16 @@ def test_empty_collection_and_unnamed_multivector(tool, shared_server, file_form
     assert rest(shared_server, "GET", f"/collections/{name}_copy/points/1") == point
 
 
+@pytest.mark.parametrize("file_format", ["parquet", "jsonl", "npy"])
+def test_collection_without_vectors(tool, shared_server, stored_points, file_format):
+    name, point = f"payloads_{file_format}", {"vector": {}, "payload": {"a": 1}}
+    rest(shared_server, "PUT", f"/collections/{name}", {"vectors": {}})
+    rest(shared_server, "PUT", f"/collections/{name}/points", {"points": [point | {"id": 1}]})
+    tool.ok("export", name, "out", "--format", file_format)
+    tool.ok("import", f"{name}_copy", "out")
+    assert stored_points(shared_server, f"{name}_copy") == {1: point}
+
+
 def test_id_set_larger_than_one_request(tool, shared_server):
     rest(shared_server, "PUT", "/collections/sets", {"vectors": {"size": 1, "distance": "Dot"}})
     rest(shared_server, "PUT", "/collections/sets/id-sets/large", {"ids": list(range(10_050))})

@@ -13,7 +13,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from data_support import grpc_proxy, hold_after, rest, rest_proxy, stored_points, write_jsonl
+from data_support import grpc_proxy, hold_after, rest, rest_proxy, write_jsonl
 from google.rpc import error_details_pb2, status_pb2
 from grpc_status import rpc_status
 
@@ -32,7 +32,7 @@ def skipped_rows(path):
     return {entry["row"]: entry for entry in map(json.loads, path.read_text().splitlines())}
 
 
-def test_parquet_columns_are_mapped(tool, shared_server):
+def test_parquet_columns_are_mapped(tool, shared_server, stored_points):
     keys = [uuid.UUID(int=1), uuid.UUID(int=2)]
     columns = {
         "key": pa.array([key.bytes for key in keys], pa.binary(16)),
@@ -69,7 +69,47 @@ def test_parquet_columns_are_mapped(tool, shared_server):
     }
 
 
-def test_row_numbers_continue_across_files(tool, shared_server, tmp_path):
+@pytest.mark.parametrize("distance", ["Dot", "Cosine"])
+@pytest.mark.parametrize(
+    ("datatype", "rounded"),
+    [
+        ("float16", [-0.5, 0.0999755859375, 2**-24, 2.75, 2048, 2052]),
+        ("uint8", [0, 0, 0, 2, 255, 255]),
+    ],
+)
+def test_verification_allows_only_rounding(
+    tool, shared_server, stored_points, tmp_path, distance, datatype, rounded
+):
+    name, values = f"{datatype}_{distance}", [-0.5, 0.1, 5e-8, 2.75, 2049, 2051]
+    dense = {"size": 6, "distance": distance, "datatype": datatype}
+    vectors = {
+        "dense": dense,
+        "multi": dense | {"multivector_config": {"comparator": "max_sim"}},
+        "full": {"size": 1, "distance": distance},
+    }
+    rest(shared_server, "PUT", f"/collections/{name}", {"vectors": vectors})
+    vector = {"dense": values, "multi": [values] * 2, "full": [2049.5]}
+    write_jsonl(tmp_path / "in.jsonl", [{"id": 1, "vector": vector}])
+    assert tool.ok("import", name, "in.jsonl", "--append")["verified"]
+    tool.ok("export", name, "out")
+    tool.ok("import", f"{name}_copy", "out")
+    expected = vector | {"dense": rounded, "multi": [rounded] * 2}
+    for each in (name, f"{name}_copy"):
+        assert stored_points(shared_server, each)[1]["vector"] == expected
+
+    def tamper(method, context, forward):
+        response = forward()
+        if method == "StoreVector":
+            point = {"id": 1, "vector": {"dense": [*values[:3], 3, *values[4:]]}}
+            rest(shared_server, "PUT", f"/collections/{name}/points/vectors", {"points": [point]})
+        return response
+
+    with grpc_proxy(shared_server.grpc_address, tamper) as address:
+        message = tool.fails("import", name, "in.jsonl", "--append", "--grpc", address)
+    assert "id 1 has different vectors" in message
+
+
+def test_row_numbers_continue_across_files(tool, shared_server, stored_points, tmp_path):
     (tmp_path / "in").mkdir()
     pq.write_table(pa.table({"e": [[1.0, 1.0], [2.0, 1.0]]}), "in/a.parquet")
     np.save("in/b.npy", np.asfortranarray([[3, 1], [4, 1]], ">f2"))
@@ -80,7 +120,7 @@ def test_row_numbers_continue_across_files(tool, shared_server, tmp_path):
     assert "--append" in tool.fails("import", "numbered", "in")
 
 
-def test_numpy_with_ids_and_payloads(tool, shared_server, tmp_path):
+def test_numpy_with_ids_and_payloads(tool, shared_server, stored_points, tmp_path):
     np.save("v.npy", np.array([[1, 2], [3, 4]], np.uint8))
     key = uuid.UUID(int=0xABC)
     rows = [{"sku": key.hex.upper(), "color": "red"}, {"sku": 9}]
@@ -117,7 +157,7 @@ def test_unusable_input_creates_nothing(tool, shared_server, tmp_path, arguments
     assert shared_server.http("GET", "/collections/unusable")[0] == 404
 
 
-def test_bad_rows_stop_the_import_or_are_logged(tool, shared_server, tmp_path):
+def test_bad_rows_stop_the_import_or_are_logged(tool, shared_server, stored_points, tmp_path):
     rows = numbered_rows(40)
     bad = {
         13: ({"id": 100, "vector": [1, 2, 3]}, "dimension"),
@@ -144,7 +184,7 @@ def test_bad_rows_stop_the_import_or_are_logged(tool, shared_server, tmp_path):
     assert stored_points(shared_server, "bad") == by_id(numbered_rows(40))
 
 
-def test_bad_parquet_rows(tool, shared_server, tmp_path):
+def test_bad_parquet_rows(tool, shared_server, stored_points, tmp_path):
     vectors = [[1.0, 2.0], [1.0, 2.0], [], [1.0, None], [1.0], [3.0, 4.0]]
     table = pa.table({"id": [0, None, 2, 3, 4, 5], "v": vectors})
     pq.write_table(table, "in.parquet", row_group_size=4)
@@ -170,7 +210,7 @@ def test_checkpoint_is_void_after_the_collection_is_recreated(tool, shared_serve
 
 
 @pytest.mark.parametrize("suffix", ["parquet", "npy"])
-def test_killed_import_resumes(tool, shared_server, tmp_path, suffix):
+def test_killed_import_resumes(tool, shared_server, stored_points, tmp_path, suffix):
     matrix = np.column_stack([np.arange(1000), np.ones(1000)])
     matrix[[5, 900], 1] = np.inf
     np.save("in.npy", matrix)
@@ -202,7 +242,7 @@ def abort(context, code, reason):
     context.abort_with_status(rpc_status.to_status(status))
 
 
-def test_transient_errors_are_retried(tool, shared_server, tmp_path):
+def test_transient_errors_are_retried(tool, shared_server, stored_points, tmp_path):
     write_jsonl(tmp_path / "in.jsonl", numbered_rows(20))
     errors = [
         (grpc.StatusCode.DEADLINE_EXCEEDED, "OUTCOME_UNKNOWN"),
@@ -240,7 +280,9 @@ def test_full_disk_is_not_a_bad_row(tool, shared_server, tmp_path):
     assert tool.ok(*arguments)["written"] == 4
 
 
-def test_last_duplicate_wins_although_an_earlier_batch_is_slow(tool, shared_server, tmp_path):
+def test_last_duplicate_wins_although_an_earlier_batch_is_slow(
+    tool, shared_server, stored_points, tmp_path
+):
     write_jsonl(tmp_path / "in.jsonl", [{"id": 1, "vector": [n, 1]} for n in range(2)])
     calls, overtaken = itertools.count(), threading.Event()
 

@@ -8,7 +8,7 @@ import json
 import uuid
 
 import pytest
-from data_support import rest, rest_proxy, stored_points
+from data_support import rest, rest_proxy
 from qdrant_client import models
 
 from vectron_tools import vectron_process
@@ -113,7 +113,7 @@ def with_config(config):
     return intercept
 
 
-def test_interrupted_migration_copies_everything(tool, shared_server, source):
+def test_interrupted_migration_copies_everything(tool, shared_server, stored_points, source):
     as_qdrant, scrolls = with_config(QDRANT_CONFIG), []
 
     def fail_once(request, forward):
@@ -163,7 +163,9 @@ def test_interrupted_migration_copies_everything(tool, shared_server, source):
     assert aliases == [{"alias_name": "current", "collection_name": "docs"}]
 
 
-def test_migration_resumes_at_the_saved_offset(tool, shared_server, source, tmp_path):
+def test_migration_resumes_at_the_saved_offset(
+    tool, shared_server, stored_points, source, tmp_path
+):
     offsets = []
 
     def fail_after_progress(request, forward):
@@ -179,6 +181,27 @@ def test_migration_resumes_at_the_saved_offset(tool, shared_server, source, tmp_
         summary = tool.ok(*arguments)
     assert offsets[4] == summary["resumed_at"] > 0 and summary["written"] == 12
     assert stored_points(shared_server, "resumed") == stored_points(source, "plain")
+
+
+@pytest.mark.parametrize(
+    ("name", "vectors", "written", "copied"),
+    [
+        ("cosine", {"size": 2, "distance": "Cosine"}, [0, -3], [0, -1]),
+        ("bytes", {"size": 2, "distance": "Cosine", "datatype": "uint8"}, [3.5, 4], [3, 4]),
+        ("payloads", {}, {}, {}),
+    ],
+)
+def test_migration_copies_what_the_source_returns(
+    tool, shared_server, stored_points, source, name, vectors, written, copied
+):
+    rest(source, "PUT", f"/collections/{name}", {"vectors": vectors})
+    try:
+        point = {"id": 1, "vector": written, "payload": {"a": 1}}
+        rest(source, "PUT", f"/collections/{name}/points", {"points": [point]})
+        assert tool.ok("migrate", source.http_url, name)["verified"]
+    finally:
+        rest(source, "DELETE", f"/collections/{name}")
+    assert stored_points(shared_server, name) == {1: {"vector": copied, "payload": {"a": 1}}}
 
 
 def test_custom_sharding_is_refused(tool, source):

@@ -1,7 +1,8 @@
 """Reads and writes one Vectron collection.
 
-Points use gRPC, because REST accepts no string ids and converts floats to text. Payload indexes,
-strict mode and aliases use REST, because Qdrant describes them in the same format.
+Points use gRPC, because REST accepts no string ids, converts floats to text and normalizes Cosine
+vectors. Payload indexes, strict mode and aliases use REST, because Qdrant describes them in the
+same format.
 """
 
 import itertools
@@ -24,6 +25,11 @@ class Settings(msgspec.Struct):
     payload_indexes: dict[str, dict | str] = {}  # a REST `field_schema` by field
     metadata: str = ""  # a JSON object
     strict_mode: dict = {}
+
+    @property
+    def vector_configs(self):
+        """Empty for a collection that stores only payloads, whose `config` omits the member."""
+        return self.config.get("vectors", [])
 
 
 def allowed_page_size(strict_mode, wanted):

@@ -160,7 +160,7 @@ class Exporter:
 
     def _write_part(self, rows):
         manifest = self._manifest
-        stem, configs = f"points-{len(manifest.parts):05}", manifest.settings.config["vectors"]
+        stem, configs = f"points-{len(manifest.parts):05}", manifest.settings.vector_configs
         if manifest.format == "parquet":
             file = self._write_file(f"{stem}.parquet", parquet.write, rows, configs)
             return Part(len(rows), file)

@@ -82,6 +82,21 @@ def _pack(numbers):
         return doubles.astype(FLOAT).tobytes()
 
 
+def round_vector(vector, datatype):
+    """Returns a vector as the server stores it. `datatype` names a vectron.v1.Datatype."""
+    if datatype not in ("DATATYPE_FLOAT16", "DATATYPE_UINT8"):
+        return vector
+    if type(vector) is not bytes:
+        return vector._replace(values=round_vector(vector.values, datatype))
+    values = np.frombuffer(vector, FLOAT)
+    with np.errstate(over="ignore", invalid="ignore"):  # The server rejects such values.
+        if datatype == "DATATYPE_FLOAT16":
+            rounded = values.astype(np.float16)
+        else:
+            rounded = values.clip(0, 255).astype(np.uint8)
+    return rounded.astype(FLOAT).tobytes()
+
+
 def join_multi(rows):
     """Returns the multivector of dense `rows`, or raises ValueError."""
     if not rows or not all(row and len(row) == len(rows[0]) for row in rows):

@@ -5,7 +5,7 @@ import itertools
 import sqlite3
 
 from vectron_tools.data.errors import TransferError, progress
-from vectron_tools.data.points import BadRow, Point
+from vectron_tools.data.points import BadRow, Point, round_vector
 
 _LINE_BREAKS = str.maketrans("\r\n", "  ")
 
@@ -20,10 +20,11 @@ def _comparable(payload):
     return payload.translate(_LINE_BREAKS).strip() or "{}"
 
 
-def _difference(expected, stored):
+def _difference(expected, stored, datatypes):
     if stored is None:
         return "is missing from the collection"
-    if expected.vectors != stored.vectors:
+    vectors = {name: round_vector(v, datatypes.get(name)) for name, v in expected.vectors.items()}
+    if vectors != stored.vectors:
         return "has different vectors in the collection"
     if expected.payload != stored.payload:
         if _comparable(expected.payload) != _comparable(stored.payload):
@@ -49,9 +50,12 @@ def _expected_points(batches, skipped_positions):
 def verify_points(source, collection, batch_size, skipped_positions=()):
     """Checks that the collection has exactly the last row of each id, or raises.
 
+    Vectors are rounded to the collection's datatypes and then compared bit by bit.
     `skipped_positions` are the rows to ignore, in ascending order. Returns the number of points
     that were compared.
     """
+    configs = collection.settings().vector_configs
+    datatypes = {config.get("name", ""): config.get("datatype") for config in configs}
     compared_count, has_differences = 0, False
     # A row that differs is correct if a later row replaced it, so differences are kept until the
     # end. An unnamed SQLite database spills them to a temporary file.
@@ -64,7 +68,7 @@ def verify_points(source, collection, batch_size, skipped_positions=()):
         for batch, expected in _expected_points(batches, iter(skipped_positions)):
             stored = collection.get(expected) if expected else {}
             for point_id, (index, point) in expected.items():
-                if difference := _difference(point, stored.get(point_id)):
+                if difference := _difference(point, stored.get(point_id), datatypes):
                     entry = repr(point_id), f"{batch.locate(index)}: id {point_id} {difference}"
                     differences.execute("REPLACE INTO rows VALUES (?, ?)", entry)
                     has_differences = True
