@@ -34,6 +34,7 @@ tests:
   - name: only expiring or unusable certificates raise alerts
     interval: 1m
     input_series:
+      - {series: 'vectron_placement_leader{job="vectron"}', values: 1x20}
       # The test's clock starts at 0, so these expire after 13 and 15 days.
       - {series: 'vectron_tls_certificate_expiry_timestamp_seconds{job="vectron",certificate="node"}', values: 1123200x20}
       - {series: 'vectron_tls_certificate_expiry_timestamp_seconds{job="vectron",certificate="client"}', values: 1296000x20}
