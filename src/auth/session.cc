@@ -242,8 +242,8 @@ void Session::GetCollection(std::string name, Deadline deadline,
   if (Check(Access::kRead, name, name).ok()) {
     return Describe(std::move(name), deadline, std::move(done));
   }
-  // The name may be an alias. Resolve it first, so that a stranger can neither make all shards work
-  // nor see their errors.
+  // The name may be an alias. Resolve it first, so that an unauthorized caller can neither make
+  // all shards work nor see their errors.
   FindCollection(name, {.deadline = deadline},
                  [self = shared_from_this(), name, deadline,
                   done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {

@@ -15,7 +15,7 @@ from qdrant_client.grpc import qdrant_pb2
 from vectron_tools import ROOT
 
 # Each rule is the set of roles that may use an operation. Roles without "global" have rights on
-# the collection "shoes" only, except for "stranger", who manages another collection.
+# the collection "shoes" only, except for "other_manager", who manages another collection.
 MANAGE_CLUSTER = {"global_manager", "global_manager_jwt"}
 MANAGE = MANAGE_CLUSTER | {"manager"}
 INDEX = MANAGE | {"rw_jwt"}
@@ -24,7 +24,7 @@ WRITE = WRITE_SHARED | {"tenant_writer"}
 READ_CLUSTER = MANAGE_CLUSTER | {"global_writer", "global_reader", "global_reader_jwt"}
 READ_SHARED = WRITE_SHARED | READ_CLUSTER | {"reader", "r_jwt"}
 READ = READ_SHARED | WRITE | {"global_tenant_reader"}
-AUTHENTICATED = READ | {"stranger"}
+AUTHENTICATED = READ | {"other_manager"}
 PUBLIC = AUTHENTICATED | {"anonymous", "wrong_key", "forged_jwt", "expired_jwt", "orphaned_jwt"}
 
 # "~" abbreviates /collections/{collection_name}.
@@ -233,11 +233,11 @@ QDRANT_METHODS = {
     for method in service.methods
 }
 
-# These find the collection in a listing, which hides it from a stranger.
-NOT_FOUND_FOR_STRANGERS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
-NOT_FOUND_FOR_STRANGERS |= {"Collections/ListCollectionAliases", "Collections/Update"}
-NOT_FOUND_FOR_STRANGERS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
-NOT_FOUND_FOR_STRANGERS |= {"PUT ~/vectors/{vector_name}", "DELETE ~/vectors/{vector_name}"}
+# These find the collection in a listing, which hides it from a caller without rights on it.
+NOT_FOUND_WITHOUT_RIGHTS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
+NOT_FOUND_WITHOUT_RIGHTS |= {"Collections/ListCollectionAliases", "Collections/Update"}
+NOT_FOUND_WITHOUT_RIGHTS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
+NOT_FOUND_WITHOUT_RIGHTS |= {"PUT ~/vectors/{vector_name}", "DELETE ~/vectors/{vector_name}"}
 
 SPEC = json.loads((ROOT / "src/api/rest/openapi.json").read_text())
 OPERATIONS = {
@@ -267,7 +267,7 @@ def credentials(manager):
         "manager": {"collections": {"shoes": "manage"}},
         "writer": {"collections": {"shoes": "write"}},
         "reader": {"collections": {"shoes": "read"}},
-        "stranger": {"collections": {"hats": "manage"}},
+        "other_manager": {"collections": {"hats": "manage"}},
         "tenant_writer": {"collections": {"shoes": "write"}, "tenant": tenant},
         "global_tenant_reader": {"global": "read", "tenant": tenant},
     }
@@ -298,7 +298,7 @@ def check_roles(name, allowed, manager, credentials, attempt):
     manager.result(*example_of("PUT ~/id-sets/{name}"))
     for role in sorted(PUBLIC - allowed):
         expected = 403 if role in AUTHENTICATED else 401
-        if role == "stranger" and name in NOT_FOUND_FOR_STRANGERS:
+        if role == "other_manager" and name in NOT_FOUND_WITHOUT_RIGHTS:
             expected = 404
         assert attempt(credentials[role]) == expected, role
     # Tenants go first, while the points still have their tenant field.
