@@ -8,6 +8,7 @@
 
 #include "base/check.h"
 #include "base/json_object.h"
+#include "model/map_version.h"
 #include "placement/fencing.h"
 
 namespace vectron::placement {

@@ -154,8 +154,7 @@ struct RecoverShard {
 };
 
 // What the lost majority may have used beyond anything that the survivors know of. Recovery skips
-// this many map versions and ids.
-inline constexpr uint64_t kRecoveryVersionGap = 1'000'000'000;
+// this many ids, and kRecoveryVersionGap map versions.
 inline constexpr uint64_t kRecoveryIdGap = 1'000'000;
 inline constexpr uint64_t kRecoveryNodeGap = 1'000;
 

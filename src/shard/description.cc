@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "base/check.h"
+#include "model/map_version.h"
 #include "vectron/internal/shard.pb.h"
 
 namespace vectron::shard {
@@ -139,7 +140,7 @@ Description WithVectors(Description current, const std::vector<VectorConfig>& wa
   // A vector is known to be removed only if the catalog that listed it no longer does. A recovered
   // catalog may never have heard of it.
   const bool was_recovered =
-      wanted_version / kMapVersionsPerRecovery != seen_version / kMapVersionsPerRecovery;
+      wanted_version / kRecoveryVersionGap != seen_version / kRecoveryVersionGap;
   std::vector<VectorConfig>& vectors = current.vectors;
   std::vector<VectorSlot> slots = current.slots;
   slots.resize(vectors.size());

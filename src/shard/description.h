@@ -43,10 +43,6 @@ void EncodeWantedVectors(const std::vector<VectorConfig>& vectors,
 StatusOr<std::vector<VectorConfig>> DecodeWantedVectors(
     const vectron::internal::WantedVectors& message);
 
-// A placement recovery raises the map version by this much (ADR 64). Applying log entries depends
-// on this value, so it must not change.
-inline constexpr uint64_t kMapVersionsPerRecovery = 1'000'000'000;
-
 // Returns true for a vector of a shard that a recovered catalog does not list. The shard keeps its
 // values until the vector is added again.
 bool IsOrphaned(const VectorConfig& vector);

@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "model/map_version.h"
 #include "model/testing/json_filter.h"
 #include "shard/command.h"
 #include "shard/compaction.h"
@@ -167,7 +168,7 @@ TEST_F(VectorChangeTest, FencesWithoutAChangeKeepTheState) {
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
   const DescriptionPtr before = shard_->description();
   Commit(1);
-  Commit(kMapVersionsPerRecovery + 1);
+  Commit(kRecoveryVersionGap + 1);
   EXPECT_TRUE(shard_->description() == before);
 }
 
@@ -178,8 +179,8 @@ TEST_F(VectorChangeTest, KeepsAVectorWhoseAdditionAPlacementRecoveryLost) {
   ASSERT_TRUE(Put(0, 10, {"a", "c"}));
   wanted_.pop_back();
   EXPECT_FALSE(HoldsVectors(*shard_->description(), wanted_));
-  Commit(kMapVersionsPerRecovery + 4);
-  Commit(kMapVersionsPerRecovery + 5);
+  Commit(kRecoveryVersionGap + 4);
+  Commit(kRecoveryVersionGap + 5);
   LosePower();
   Start();
   EXPECT_EQ(Found("c"), 10);
@@ -194,11 +195,11 @@ TEST_F(VectorChangeTest, KeepsAVectorWhoseAdditionAPlacementRecoveryLost) {
   };
   EXPECT_TRUE((*store)->ForEachPoint(expect_listed).ok());
 
-  wanted_.push_back({.name = "c", .dimension = 2, .added_version = kMapVersionsPerRecovery + 6});
-  Commit(kMapVersionsPerRecovery + 6);
+  wanted_.push_back({.name = "c", .dimension = 2, .added_version = kRecoveryVersionGap + 6});
+  Commit(kRecoveryVersionGap + 6);
   EXPECT_EQ(Found("c"), 10);
   wanted_.pop_back();
-  Commit(kMapVersionsPerRecovery + 7);
+  Commit(kRecoveryVersionGap + 7);
   EXPECT_EQ(Found("c"), -1);
   ExpectHashIsValid();
 }
@@ -211,8 +212,8 @@ TEST_F(VectorChangeTest, KeepsAVectorWhoseReplacementAPlacementRecoveryLost) {
   Commit(5);
   ASSERT_TRUE(Put(0, 10, {"b"}));
   wanted_ = recovered;
-  Commit(kMapVersionsPerRecovery + 4);
-  Commit(kMapVersionsPerRecovery + 5);
+  Commit(kRecoveryVersionGap + 4);
+  Commit(kRecoveryVersionGap + 5);
   EXPECT_EQ(Found("b"), 10);
   EXPECT_FALSE(HoldsVectors(*shard_->description(), wanted_));
 }
