@@ -47,10 +47,16 @@ MemoryLimit::MemoryLimit(uint64_t limit_bytes, std::function<uint64_t()> measure
       critical_bytes_(limit_bytes - HeadroomOf(limit_bytes) / 2),
       measure_(std::move(measure)) {}
 
+bool MemoryLimit::IsFull(uint64_t used_bytes) const {
+  const bool is_full = used_bytes >= full_bytes_ - (was_full_ ? limit_bytes_ / 64 : 0);
+  was_full_ = is_full;
+  return is_full;
+}
+
 MemoryPressure MemoryLimit::Pressure() const {
   const uint64_t used = UsedBytes();
-  if (used >= critical_bytes_) return MemoryPressure::kCritical;
-  return used >= full_bytes_ ? MemoryPressure::kFull : MemoryPressure::kNormal;
+  if (!IsFull(used)) return MemoryPressure::kNormal;
+  return used >= critical_bytes_ ? MemoryPressure::kCritical : MemoryPressure::kFull;
 }
 
 void MemoryLimit::Cap(size_t* bytes, uint64_t divisor) const {
@@ -58,8 +64,9 @@ void MemoryLimit::Cap(size_t* bytes, uint64_t divisor) const {
 }
 
 uint64_t MemoryLimit::GrowthBytesLeft() const {
-  const uint64_t used = UsedBytes() + restart_bytes_;
-  return used < full_bytes_ ? critical_bytes_ - used : 0;
+  const uint64_t used = UsedBytes();
+  const uint64_t needed = used + restart_bytes_;
+  return IsFull(used) || needed >= full_bytes_ ? 0 : critical_bytes_ - needed;
 }
 
 Status MemoryLimit::CheckGrowth(uint64_t bytes) const {

@@ -32,7 +32,7 @@ class MemoryLimit {
 
   uint64_t limit_bytes() const { return limit_bytes_; }
   // The usage at which the pressure becomes kFull. It becomes kCritical halfway between this value
-  // and the limit.
+  // and the limit. It returns to kNormal 1/64 of the limit lower, so that it does not flap.
   uint64_t full_bytes() const { return full_bytes_; }
   // Each of these measures the usage, which takes one system call.
   uint64_t UsedBytes() const { return measure_(); }
@@ -60,10 +60,13 @@ class MemoryLimit {
   void Unreserve(uint64_t bytes) { reserved_bytes_ -= bytes; }
 
  private:
+  bool IsFull(uint64_t used_bytes) const;
+
   const uint64_t limit_bytes_;
   const uint64_t full_bytes_;
   const uint64_t critical_bytes_;
   const std::function<uint64_t()> measure_;
+  mutable std::atomic<bool> was_full_{false};
   std::atomic<uint64_t> reserved_bytes_{0};
   std::atomic<uint64_t> restart_bytes_{0};
 };

@@ -19,9 +19,19 @@ TEST_F(MemoryLimitTest, RejectsGrowthOnlyNearTheLimit) {
   used_ = 800 * kMebibyte;
   EXPECT_EQ(memory_.Pressure(), MemoryPressure::kFull);
   EXPECT_EQ(HttpCodeOf(memory_.CheckGrowth(1)), 507);
-  used_ = 799 * kMebibyte;
+  used_ = 780 * kMebibyte;
   EXPECT_TRUE(memory_.CheckGrowth(50 * kMebibyte).ok());
   EXPECT_EQ(ReasonOf(memory_.CheckGrowth(150 * kMebibyte)), Reason::kMemoryFull);
+}
+
+TEST_F(MemoryLimitTest, PressureDoesNotFlapAroundTheThreshold) {
+  used_ = 799 * kMebibyte;
+  EXPECT_EQ(memory_.Pressure(), MemoryPressure::kNormal);
+  used_ = 800 * kMebibyte;
+  EXPECT_EQ(memory_.Pressure(), MemoryPressure::kFull);
+  used_ = 799 * kMebibyte;
+  EXPECT_EQ(memory_.Pressure(), MemoryPressure::kFull);
+  EXPECT_EQ(memory_.GrowthBytesLeft(), 0u);
 }
 
 TEST_F(MemoryLimitTest, TwoReservationsCannotShareTheSameMemory) {
