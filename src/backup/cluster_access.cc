@@ -58,7 +58,12 @@ StatusOr<std::string> ShardTransfer::Read(const std::string& path, uint64_t offs
 }
 
 Status ShardTransfer::BeginImport() {
-  return Call(MakeRequest(TransferStep::kBeginImport, kChunkTimeout)).status();
+  const Deadline retry_until = cluster_.clock->Now() + kTransferRetryWindow;
+  while (true) {
+    const Status begun = Call(MakeRequest(TransferStep::kBeginImport, kChunkTimeout)).status();
+    if (!absl::IsUnavailable(begun) || cluster_.clock->Now() >= retry_until) return begun;
+    VECTRON_RETURN_IF_ERROR(job_.Pause(kTransferRetryDelay));
+  }
 }
 
 Status ShardTransfer::Write(const std::string& path, uint64_t offset, std::string_view data) {

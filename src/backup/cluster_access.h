@@ -42,6 +42,11 @@ struct ClusterAccess {
   StatusOr<cluster::ClusterMapPtr> ReadMap(Job* job) const;
 };
 
+// How long the start of a transfer is retried: long enough for a shard to elect a leader, for a
+// replica to finish moving, or for the connection to a restarted node to be re-established.
+inline constexpr std::chrono::seconds kTransferRetryWindow{15};
+inline constexpr std::chrono::milliseconds kTransferRetryDelay{250};
+
 // The caller's side of one file transfer with a worker (WorkerApi::TransferFiles). Its methods
 // block, and their errors name the node and the shard. Not thread-safe.
 class ShardTransfer {

@@ -11,10 +11,6 @@
 namespace vectron::backup {
 namespace {
 
-// Long enough for a shard to elect a leader or for a replica to finish moving.
-constexpr std::chrono::seconds kExportRetryWindow{15};
-constexpr std::chrono::milliseconds kExportRetryDelay{250};
-
 // Reads an exported file from its worker, and reports the progress.
 class ExportedFile final : public ByteSource {
  public:
@@ -86,7 +82,7 @@ Status CheckVectorsUnchanged(const ClusterAccess& cluster, const cluster::Collec
 StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
                                   const cluster::CollectionInfo& collection, size_t position,
                                   Job* job) {
-  const Deadline retry_until = cluster.clock->Now() + kExportRetryWindow;
+  const Deadline retry_until = cluster.clock->Now() + kTransferRetryWindow;
   cluster::ShardInfo shard = collection.shards[position];
   while (true) {
     StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, collection.config, shard, job);
@@ -99,7 +95,7 @@ StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
     }
     if (cluster.clock->Now() >= retry_until) return exported;
     shard = current->second.shards[position];
-    VECTRON_RETURN_IF_ERROR(job->Pause(kExportRetryDelay));
+    VECTRON_RETURN_IF_ERROR(job->Pause(kTransferRetryDelay));
   }
 }
 
