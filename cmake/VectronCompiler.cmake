@@ -55,5 +55,11 @@ if(VECTRON_SANITIZE)
     # objects from the spdlog and fmt libraries.
     add_compile_options(-fno-sanitize-recover=undefined -fno-sanitize=vptr)
   endif()
+  if(VECTRON_SANITIZE MATCHES "thread")
+    # With this macro, protobuf's headers add a member to map fields that the system's library
+    # lacks. libstdc++ needs the macro only to define the second one.
+    add_compile_options(-U__SANITIZE_THREAD__ -D_GLIBCXX_TSAN=1 -Wno-tsan)
+    add_compile_definitions(VECTRON_THREAD_SANITIZER=1)
+  endif()
   add_compile_definitions(VECTRON_SANITIZED=1)
 endif()

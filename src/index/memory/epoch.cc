@@ -18,7 +18,7 @@ size_t StartOfThisThread() {
 // which are only acquires. TSan does not support fences and accepts the ordering of the surrounding
 // atomics.
 void Fence() {
-#ifndef __SANITIZE_THREAD__
+#ifndef VECTRON_THREAD_SANITIZER
   std::atomic_thread_fence(std::memory_order_seq_cst);
 #endif
 }
