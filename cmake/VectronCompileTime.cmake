@@ -14,7 +14,7 @@ add_compile_options($<$<COMPILE_LANGUAGE:CXX>:--param=ggc-min-heapsize=524288>)
 
 option(VECTRON_COLD_CODE "Optimize less where speed does not matter" ON)
 set(VECTRON_COLD_FLAG "")
-if(VECTRON_COLD_CODE AND NOT VECTRON_SANITIZE)  # sanitizers are too slow without optimization
+if(VECTRON_COLD_CODE)
   if(CMAKE_BUILD_TYPE STREQUAL "Debug")
     set(VECTRON_COLD_FLAG -O0)
   elseif(CMAKE_BUILD_TYPE STREQUAL "Release")

@@ -3,7 +3,7 @@ add_test(NAME style_layers COMMAND "${CMAKE_SOURCE_DIR}/scripts/check-style" "${
 add_test(NAME style_format COMMAND "${CMAKE_SOURCE_DIR}/scripts/check-format")
 set_tests_properties(style_format PROPERTIES SKIP_RETURN_CODE 77)
 add_test(NAME style_clang COMMAND "${CMAKE_SOURCE_DIR}/scripts/lint-clang")
-set_tests_properties(style_layers style_format style_clang PROPERTIES LABELS style TIMEOUT 1800)
+set_tests_properties(style_layers style_format style_clang PROPERTIES LABELS style TIMEOUT 7200)
 # It runs its own jobs in parallel.
 set_tests_properties(style_clang PROPERTIES PROCESSORS 2)
 
