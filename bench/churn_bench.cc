@@ -116,7 +116,7 @@ class Churn {
     }
     ReplaceWhileSearching();
     StopBackground();
-    const double theirs = MeasureHnswlibUpdate();
+    const double baseline = MeasureHnswlibUpdate();
 
     fmt::print("\n");
     bool passed = CheckLimit(fmt::format("recall loss, +-{:.4f}", worst_loss.error),
@@ -128,7 +128,7 @@ class Churn {
                    static_cast<double>(memory_bytes) / static_cast<double>(built.memory_bytes),
                    kMemoryFactorMax);
     passed &= CheckLimit("CPU us per replacement", slowest * 1e6, arguments_.replacement_us_max);
-    return CheckLimit("replacement time / hnswlib", slowest / theirs, kReplacementFactorMax) &&
+    return CheckLimit("replacement time / hnswlib", slowest / baseline, kReplacementFactorMax) &&
            passed;
   }
 
@@ -172,11 +172,11 @@ class Churn {
   // incoming edges, in an index of the same size and data.
   double MeasureHnswlibUpdate() {
     const index::IndexOptions options;
-    HnswlibIndex theirs(options.metric, base_.dimension(), arguments_.count, options.m,
-                        options.ef_construction);
+    HnswlibIndex baseline(options.metric, base_.dimension(), arguments_.count, options.m,
+                          options.ef_construction);
     const auto put = [&](size_t row, size_t label) {
       base_.CopyRow(row % base_.count(), row_);
-      theirs.Add(row_.data(), static_cast<uint32_t>(label));
+      baseline.Add(row_.data(), static_cast<uint32_t>(label));
     };
     const double start = Seconds(ClockType::kProcess);
     for (size_t i = 0; i < arguments_.count; ++i) put(i, i);

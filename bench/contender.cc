@@ -23,40 +23,40 @@ Contender BuildVectron(const BuildOptions& options, const DataSet& data,
   VECTRON_CHECK_OK(created);
   const std::shared_ptr<index::VectorIndex> built = std::move(created).value();
 
-  Contender ours{.name = "vectron"};
+  Contender subject{.name = "vectron"};
   const double start = Seconds(options.clock_type);
   for (size_t i = 0; i < data.count(); ++i) {
     VECTRON_CHECK_OK(built->Put({data.Row(i), data.dimension}, i));
   }
-  ours.put_seconds = Seconds(options.clock_type) - start;
+  subject.put_seconds = Seconds(options.clock_type) - start;
   RunInParallel("build", options.threads, [&](int) {
     while (built->LinkPending(64) > 0) {
     }
   });
-  ours.build_seconds = Seconds(options.clock_type) - start;
+  subject.build_seconds = Seconds(options.clock_type) - start;
   const index::IndexStats stats = built->Stats();
   const auto count = static_cast<double>(data.count());
-  ours.bytes_per_vector = static_cast<double>(stats.memory_bytes) / count;
-  ours.hot_bytes_per_vector = static_cast<double>(stats.memory_bytes - stats.cold_bytes) / count;
+  subject.bytes_per_vector = static_cast<double>(stats.memory_bytes) / count;
+  subject.hot_bytes_per_vector = static_cast<double>(stats.memory_bytes - stats.cold_bytes) / count;
 
   const auto search = std::make_shared<index::SearchOptions>();
   search->k = data.k;
-  ours.set_ef = [search](uint32_t ef) { search->ef = ef; };
-  ours.search = [built, search, dimension = data.dimension](const float* query,
-                                                            std::vector<uint32_t>* labels) {
+  subject.set_ef = [search](uint32_t ef) { search->ef = ef; };
+  subject.search = [built, search, dimension = data.dimension](const float* query,
+                                                               std::vector<uint32_t>* labels) {
     const auto hits = built->Search({query, dimension}, *search);
     VECTRON_CHECK_OK(hits);
     labels->clear();
     for (const index::Hit& hit : *hits) labels->push_back(static_cast<uint32_t>(hit.label));
   };
   *index = built;
-  return ours;
+  return subject;
 }
 
 Contender BuildHnswlib(const BuildOptions& options, const DataSet& data) {
   const auto index = std::make_shared<HnswlibIndex>(data.metric, data.dimension, data.count(),
                                                     options.m, options.ef_construction);
-  Contender theirs{.name = "hnswlib"};
+  Contender baseline{.name = "hnswlib"};
   const double start = Seconds(options.clock_type);
   // hnswlib needs its first element before the others are added in parallel.
   index->Add(data.Row(0), 0);
@@ -66,15 +66,15 @@ Contender BuildHnswlib(const BuildOptions& options, const DataSet& data) {
       index->Add(data.Row(i), static_cast<uint32_t>(i));
     }
   });
-  theirs.build_seconds = Seconds(options.clock_type) - start;
-  theirs.bytes_per_vector =
+  baseline.build_seconds = Seconds(options.clock_type) - start;
+  baseline.bytes_per_vector =
       static_cast<double>(index->memory_bytes()) / static_cast<double>(data.count());
-  theirs.hot_bytes_per_vector = theirs.bytes_per_vector;  // Its graph search reads the floats.
-  theirs.set_ef = [index](uint32_t ef) { index->SetEf(ef); };
-  theirs.search = [index, k = data.k](const float* query, std::vector<uint32_t>* labels) {
+  baseline.hot_bytes_per_vector = baseline.bytes_per_vector;  // Its graph search reads the floats.
+  baseline.set_ef = [index](uint32_t ef) { index->SetEf(ef); };
+  baseline.search = [index, k = data.k](const float* query, std::vector<uint32_t>* labels) {
     index->Search(query, k, labels);
   };
-  return theirs;
+  return baseline;
 }
 
 double QpsAt(const Contender& contender, double recall) {

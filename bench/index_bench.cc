@@ -251,12 +251,12 @@ StatusOr<IndexReport> Measure(const Arguments& arguments, const Source& source) 
   fmt::print("{}: {} vectors, {} queries, {} dimensions, {}; isa: {}\n", report.name,
              report.vectors, report.queries, report.dimension, report.metric, report.isa);
   std::fflush(stdout);
-  std::shared_ptr<index::VectorIndex> ours;
-  report.contenders.push_back(BuildVectron(arguments.build, data, &ours));
+  std::shared_ptr<index::VectorIndex> vectron_index;
+  report.contenders.push_back(BuildVectron(arguments.build, data, &vectron_index));
   fmt::print("vectron built in {:.2f} s\n", report.contenders[0].build_seconds);
   std::fflush(stdout);
   if (!arguments.checkpoint.empty()) {
-    VECTRON_ASSIGN_OR_RETURN(report.checkpoint, MeasureCheckpoint(arguments, *ours));
+    VECTRON_ASSIGN_OR_RETURN(report.checkpoint, MeasureCheckpoint(arguments, *vectron_index));
     fmt::print("checkpoint of {} bytes written in {:.2f} s, loaded in {:.3f} s\n",
                report.checkpoint->size_bytes, report.checkpoint->write_seconds,
                report.checkpoint->load_seconds);
@@ -267,15 +267,15 @@ StatusOr<IndexReport> Measure(const Arguments& arguments, const Source& source) 
     fmt::print("hnswlib built in {:.2f} s\n", report.contenders[1].build_seconds);
     std::fflush(stdout);
   }
-  if (data.truth.empty()) FindTruth(*ours, &data);
-  if (data.outliers.empty()) FindOutliers(*ours, &data);
+  if (data.truth.empty()) FindTruth(*vectron_index, &data);
+  if (data.outliers.empty()) FindOutliers(*vectron_index, &data);
   Sweep(arguments, data, &report.contenders);
   MeasureRecall(data, &report.contenders);
   if (arguments.search_threads > 1) MeasureThreadScaling(arguments, data, &report.contenders);
   PrintTables(report);
   if (!arguments.disk_dir.empty()) {
     VECTRON_ASSIGN_OR_RETURN(const std::vector<DiskTimes> times,
-                             MeasureOnDisk(data, *ours, arguments.disk_dir));
+                             MeasureOnDisk(data, *vectron_index, arguments.disk_dir));
     PrintDiskTimes(times);
   }
   std::fflush(stdout);

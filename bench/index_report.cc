@@ -14,16 +14,16 @@ constexpr double kRecalls[] = {0.90, 0.95, 0.99};
 // The recall of both contenders at the same ef.
 struct EqualEfRecall {
   uint32_t ef = 0;
-  double ours = 0;
-  double theirs = 0;
+  double subject = 0;
+  double baseline = 0;
 };
 
 std::vector<EqualEfRecall> EqualEfRecalls(const IndexReport& report) {
   std::vector<EqualEfRecall> beams;
   if (report.contenders.size() < 2) return beams;
-  for (const Point& ours : report.contenders[0].points) {
-    for (const Point& theirs : report.contenders[1].points) {
-      if (ours.ef == theirs.ef) beams.push_back({ours.ef, ours.recall, theirs.recall});
+  for (const Point& subject : report.contenders[0].points) {
+    for (const Point& baseline : report.contenders[1].points) {
+      if (subject.ef == baseline.ef) beams.push_back({subject.ef, subject.recall, baseline.recall});
     }
   }
   return beams;
@@ -33,7 +33,7 @@ std::vector<EqualEfRecall> EqualEfRecalls(const IndexReport& report) {
 double MinRecallDifference(const std::vector<EqualEfRecall>& beams) {
   double min_difference = std::nan("");
   for (const EqualEfRecall& beam : beams)
-    min_difference = std::fmin(min_difference, beam.ours - beam.theirs);
+    min_difference = std::fmin(min_difference, beam.subject - beam.baseline);
   return min_difference;
 }
 
@@ -62,8 +62,8 @@ void PrintEqualEfRecalls(const IndexReport& report) {
   fmt::print("\nrecall at equal ef\n  {:>5} {:>8} {:>8} {:>11}\n", "ef", "vectron", "hnswlib",
              "difference");
   for (const EqualEfRecall& beam : beams) {
-    fmt::print("  {:>5} {:>8.4f} {:>8.4f} {:>+11.4f}\n", beam.ef, beam.ours, beam.theirs,
-               beam.ours - beam.theirs);
+    fmt::print("  {:>5} {:>8.4f} {:>8.4f} {:>+11.4f}\n", beam.ef, beam.subject, beam.baseline,
+               beam.subject - beam.baseline);
   }
 }
 
@@ -78,18 +78,18 @@ std::string ThreadsJson(const ThreadScaling& gain) {
 
 std::string RatioJson(const IndexReport& report) {
   std::string text = "{";
-  const Contender& ours = report.contenders[0];
+  const Contender& subject = report.contenders[0];
   if (report.contenders.size() == 2) {
-    const Contender& theirs = report.contenders[1];
+    const Contender& baseline = report.contenders[1];
     for (const double recall : kRecalls) {
       text += fmt::format("\"qps_at_{:.2f}\": {}, ", recall,
-                          Number(QpsAt(ours, recall) / QpsAt(theirs, recall)));
+                          Number(QpsAt(subject, recall) / QpsAt(baseline, recall)));
     }
     text += fmt::format("\"build\": {}, \"bytes_per_vector\": {}, ",
-                        Number(theirs.build_seconds / ours.build_seconds),
-                        Number(ours.bytes_per_vector / theirs.bytes_per_vector));
+                        Number(baseline.build_seconds / subject.build_seconds),
+                        Number(subject.bytes_per_vector / baseline.bytes_per_vector));
   }
-  return text + fmt::format("\"threads\": {}}}", Number(ours.threads.ratio));
+  return text + fmt::format("\"threads\": {}}}", Number(subject.threads.ratio));
 }
 
 std::string EqualEfRecallsJson(const std::vector<EqualEfRecall>& beams) {
@@ -98,7 +98,7 @@ std::string EqualEfRecallsJson(const std::vector<EqualEfRecall>& beams) {
   for (size_t i = 0; i < beams.size(); ++i) {
     text +=
         fmt::format("{}\n    {{\"ef\": {}, \"vectron\": {}, \"hnswlib\": {}}}", i > 0 ? "," : "",
-                    beams[i].ef, Number(beams[i].ours), Number(beams[i].theirs));
+                    beams[i].ef, Number(beams[i].subject), Number(beams[i].baseline));
   }
   return text + "]}";
 }

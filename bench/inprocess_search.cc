@@ -105,13 +105,13 @@ Status Run(char** argv) {
       DataSet data,
       ReadDataSet({.base = argv[2], .queries = argv[3], .truth = argv[4]}, Metric::kL2));
 
-  std::shared_ptr<index::VectorIndex> ours;
+  std::shared_ptr<index::VectorIndex> vectron_index;
   const Contender contender =
-      name == "hnswlib" ? BuildHnswlib(options, data) : BuildVectron(options, data, &ours);
+      name == "hnswlib" ? BuildHnswlib(options, data) : BuildVectron(options, data, &vectron_index);
   std::unique_ptr<SearchService> service;
   std::unique_ptr<net::GrpcServer> server;
-  if (ours != nullptr) {
-    service = std::make_unique<SearchService>(*ours);
+  if (vectron_index != nullptr) {
+    service = std::make_unique<SearchService>(*vectron_index);
     VECTRON_ASSIGN_OR_RETURN(server,
                              net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {service.get()}));
   }

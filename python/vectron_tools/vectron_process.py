@@ -208,7 +208,7 @@ class Server:
     def client(self, *args, timeout_s=600, check=True, progress=False):
         """Runs `vectron ARGS --server <this one>` and returns the CompletedProcess."""
         command = [str(self.binary), *map(str, args), "--server", self.grpc_address]
-        done = subprocess.run(
+        completed = subprocess.run(
             command,
             env=os.environ | {k: v for k, v in self.env.items() if k in CLIENT_VARIABLES},
             stdout=subprocess.PIPE,
@@ -217,12 +217,12 @@ class Server:
             timeout=timeout_s,
             check=False,
         )
-        if check and done.returncode != 0:
+        if check and completed.returncode != 0:
             raise ServerFailed(
-                f"{' '.join(command)}\nexited with {done.returncode}:\n"
-                f"{done.stdout}{done.stderr or ''}"
+                f"{' '.join(command)}\nexited with {completed.returncode}:\n"
+                f"{completed.stdout}{completed.stderr or ''}"
             )
-        return done
+        return completed
 
     def bench(self, *args, **kwargs):
         """Returns the JSON output of `vectron bench ARGS`."""

@@ -110,7 +110,7 @@ StatusOr<std::pair<std::string, FilterValue>> ReadKeyAndValue(Claim pair) {
   return InvalidArgument("expected a 'key' and a string, integer or boolean 'value'");
 }
 
-StatusOr<Principal::Witness> ReadWitness(Claim claim) {
+StatusOr<Principal::RequiredPoint> ReadRequiredPoint(Claim claim) {
   std::string_view collection;
   simdjson::dom::array matches;
   if (claim["collection"].get(collection) != simdjson::SUCCESS ||
@@ -122,9 +122,9 @@ StatusOr<Principal::Witness> ReadWitness(Claim claim) {
     VECTRON_ASSIGN_OR_RETURN(const auto pair, ReadKeyAndValue(match));
     conditions.push_back(WithValueIn(pair.first, {pair.second}));
   }
-  Principal::Witness witness{std::string(collection), AllOf(conditions)};
-  VECTRON_RETURN_IF_ERROR(CompileFilter(witness.filter).status());
-  return witness;
+  Principal::RequiredPoint required_point{std::string(collection), AllOf(conditions)};
+  VECTRON_RETURN_IF_ERROR(CompileFilter(required_point.filter).status());
+  return required_point;
 }
 
 Status ReadTenant(Claim claim, Principal* principal) {
@@ -161,9 +161,9 @@ StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret, int
     principal.rights.global = Access::kManage;  // As in Qdrant.
   }
   if (FindClaim(claims, "value_exists", &claim)) {
-    StatusOr<Principal::Witness> witness = ReadWitness(claim);
-    if (!witness.ok()) return Annotate(witness.status(), "value_exists");
-    principal.witness = *std::move(witness);
+    StatusOr<Principal::RequiredPoint> required_point = ReadRequiredPoint(claim);
+    if (!required_point.ok()) return Annotate(required_point.status(), "value_exists");
+    principal.required_point = *std::move(required_point);
   }
   // A null tenant is an error, because it is more likely a bug in the issuer than its intent.
   if (claims["tenant"].get(claim) == simdjson::SUCCESS) {

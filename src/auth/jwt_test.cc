@@ -42,7 +42,7 @@ TEST(JwtTest, ConvertsTheClaims) {
   EXPECT_EQ(principal->AccessTo("c"), Access::kWrite);
   EXPECT_EQ(principal->AccessTo("d"), Access::kNone);
   EXPECT_THAT(principal->indexable, ::testing::ElementsAre("b"));
-  EXPECT_EQ(principal->witness.value().collection, "users");
+  EXPECT_EQ(principal->required_point.value().collection, "users");
 }
 
 TEST(JwtTest, RejectsForgedTokens) {

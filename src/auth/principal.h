@@ -18,11 +18,11 @@ struct Principal {
   // Collections whose payload indexes may be changed without manage access.
   std::set<std::string> indexable = {};
   // If set, the credential is valid only while a point in `collection` matches `filter`.
-  struct Witness {
+  struct RequiredPoint {
     std::string collection;
     FilterRef filter;
   };
-  std::optional<Witness> witness = std::nullopt;
+  std::optional<RequiredPoint> required_point = std::nullopt;
 
   // `collection` is a collection's own name. An alias grants nothing.
   Access AccessTo(const std::string& collection) const {

@@ -59,7 +59,7 @@ Session::Session(AccessControl* control, Principal principal, const RequestHead&
     : control_(*control),
       gateway_(*control->options_.gateway),
       principal_(std::move(principal)),
-      is_confirmed_(!principal_.witness.has_value()) {
+      is_confirmed_(!principal_.required_point.has_value()) {
   if (principal_.rights.tenant.has_value()) tenant_.emplace(*principal_.rights.tenant);
   if (control_.options_.audit == nullptr) return;
   operation_ = head.operation;
@@ -70,7 +70,8 @@ void Session::Confirm(Deadline deadline, absl::AnyInvocable<void(Status)> done) 
   if (is_confirmed()) return done(OkStatus());
   // The origin exempts the read from strict mode.
   gateway_.Scroll(
-      principal_.witness->collection, {.limit = 1, .filter = principal_.witness->filter}, {},
+      principal_.required_point->collection,
+      {.limit = 1, .filter = principal_.required_point->filter}, {},
       {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
       [self = shared_from_this(),
        done = std::move(done)](const StatusOr<gateway::RecordsReport>& page) mutable {

@@ -44,7 +44,7 @@ class Repository::FileReader final : public ByteSource {
     if (ReasonOf(count.status()) == Reason::kCorruption) {
       repository_.PutMarker(kCorruptFolder + sha256_);
     }
-    return repository_.InTarget(count.status());
+    return repository_.AnnotateWithTarget(count.status());
   }
 
  private:
@@ -69,7 +69,7 @@ bool Repository::Writer::Has(const BackupFile& file) const {
 }
 
 Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
-  VECTRON_RETURN_IF_ERROR(repository_.InTarget(lock_->Check()));
+  VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(lock_->Check()));
   VerifyingSource verified(file, source);
   // A store need not read an empty object, so verify it here. It may replace a shared file.
   if (file.size_bytes == 0) VECTRON_RETURN_IF_ERROR(ReadAll(&verified, 0).status());
@@ -80,7 +80,7 @@ Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
                fmt::format("copying {} to backup target '{}'", file.path, repository_.target_)));
   sizes_[file.sha256] = file.size_bytes;
   if (corrupt_.erase(file.sha256) == 0) return OkStatus();
-  return repository_.InTarget(store.Delete(kCorruptFolder + file.sha256));
+  return repository_.AnnotateWithTarget(store.Delete(kCorruptFolder + file.sha256));
 }
 
 Status Repository::Writer::Commit(const Manifest& manifest) {
@@ -95,15 +95,15 @@ Status Repository::Writer::Commit(const Manifest& manifest) {
   // Never report a backup as complete that a restore would reject.
   VECTRON_RETURN_IF_ERROR(DecodeManifest(bytes).status());
   VECTRON_RETURN_IF_ERROR(repository_.CheckUnused(name_));
-  VECTRON_RETURN_IF_ERROR(repository_.InTarget(lock_->Check()));
+  VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(lock_->Check()));
   const size_t size_bytes = bytes.size();
   StringSource source(std::move(bytes));
-  VECTRON_RETURN_IF_ERROR(
-      repository_.InTarget(repository_.store_->Put(kManifestsFolder + name_, size_bytes, &source)));
+  VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(
+      repository_.store_->Put(kManifestsFolder + name_, size_bytes, &source)));
   // If the lease expired during the Put, a garbage collection may have missed the manifest.
   if (const Status held = lock_->Check(); !held.ok()) {
     repository_.Delete(name_).IgnoreError();
-    return repository_.InTarget(held);
+    return repository_.AnnotateWithTarget(held);
   }
   has_uncommitted_files_ = false;
   return OkStatus();
@@ -151,19 +151,20 @@ StatusOr<BackupInfo> Repository::Describe(const std::string& name) {
 StatusOr<Manifest> Repository::ReadManifest(const std::string& name) {
   const StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kManifestsFolder + name);
   if (ReasonOf(object.status()) == Reason::kBackupNotFound) return NotFound(name);
-  if (!object.ok()) return InTarget(object.status());
+  if (!object.ok()) return AnnotateWithTarget(object.status());
   const StatusOr<std::string> bytes = ReadAll(object->get(), kManifestBytesMax);
   StatusOr<Manifest> manifest = bytes.ok() ? DecodeManifest(*bytes) : bytes.status();
   if (manifest.ok()) return manifest;
-  return InTarget(Annotate(manifest.status(), fmt::format("backup '{}'", name)));
+  return AnnotateWithTarget(Annotate(manifest.status(), fmt::format("backup '{}'", name)));
 }
 
 StatusOr<std::unique_ptr<ByteSource>> Repository::OpenFile(const BackupFile& file) {
   StatusOr<std::unique_ptr<ByteSource>> object = store_->Get(kFilesFolder + file.sha256);
   if (ReasonOf(object.status()) == Reason::kBackupNotFound) {
-    return InTarget(Corruption(fmt::format("file {} ({}) is missing", file.sha256, file.path)));
+    return AnnotateWithTarget(
+        Corruption(fmt::format("file {} ({}) is missing", file.sha256, file.path)));
   }
-  if (!object.ok()) return InTarget(object.status());
+  if (!object.ok()) return AnnotateWithTarget(object.status());
   return std::make_unique<FileReader>(this, file, *std::move(object));
 }
 
@@ -172,7 +173,7 @@ StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
   VECTRON_RETURN_IF_ERROR(CheckUnused(name));
   for (const Deadline deadline = clock_.Now() + kLockWaitMax; clock_.Now() < deadline;) {
     auto lock = TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kShared, &clock_, lease_);
-    if (!lock.ok()) return InTarget(lock.status());
+    if (!lock.ok()) return AnnotateWithTarget(lock.status());
     if (*lock == nullptr) {
       VECTRON_RETURN_IF_ERROR(check());
       SleepUntil(SystemClock().Now() + kLockRetryDelay);
@@ -185,7 +186,8 @@ StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
     for (const auto& [hash, size_bytes] : corrupt) writer->corrupt_.insert(hash);
     return writer;
   }
-  return InTarget(MakeError(Reason::kUnavailable, "it is locked by a garbage collection"));
+  return AnnotateWithTarget(
+      MakeError(Reason::kUnavailable, "it is locked by a garbage collection"));
 }
 
 Status Repository::Delete(const std::string& name) {
@@ -193,7 +195,7 @@ Status Repository::Delete(const std::string& name) {
   if (!exists) return NotFound(name);
   // The first marker covers a crash. A concurrent collection may consume it too early.
   MarkGarbage();
-  VECTRON_RETURN_IF_ERROR(InTarget(store_->Delete(kManifestsFolder + name)));
+  VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(kManifestsFolder + name)));
   MarkGarbage();
   return OkStatus();
 }
@@ -218,11 +220,11 @@ Status Repository::CollectGarbage(const CancellationCheck& check) {
   if (markers.empty()) return OkStatus();
   const auto lock =
       TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kExclusive, &clock_, lease_);
-  if (!lock.ok() || *lock == nullptr) return InTarget(lock.status());
+  if (!lock.ok() || *lock == nullptr) return AnnotateWithTarget(lock.status());
   if ((*lock)->stale_keys().empty()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(DeleteUnusedFiles(**lock, check));
   for (const std::string& key : (*lock)->stale_keys()) {
-    VECTRON_RETURN_IF_ERROR(InTarget(store_->Delete(key)));
+    VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(key)));
   }
   return OkStatus();
 }
@@ -246,13 +248,13 @@ Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationC
       // The folder might also hold someone else's data.
       if (!IsSha256Hex(hash) || used.contains(hash)) continue;
       VECTRON_RETURN_IF_ERROR(check());
-      VECTRON_RETURN_IF_ERROR(InTarget(lock.Check()));
-      VECTRON_RETURN_IF_ERROR(InTarget(store_->Delete(folder + hash)));
+      VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.Check()));
+      VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(folder + hash)));
     }
   }
   for (const char* folder : {kFilesFolder, kManifestsFolder}) {
-    VECTRON_RETURN_IF_ERROR(InTarget(lock.Check()));
-    VECTRON_RETURN_IF_ERROR(InTarget(store_->DeleteIncomplete(folder)));
+    VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.Check()));
+    VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->DeleteIncomplete(folder)));
   }
   return OkStatus();
 }
@@ -271,7 +273,7 @@ StatusOr<bool> Repository::Exists(const std::string& name) {
 
 StatusOr<std::map<std::string, uint64_t>> Repository::ListFolder(const std::string& folder) {
   const StatusOr<std::vector<ObjectInfo>> objects = store_->List(folder);
-  if (!objects.ok()) return InTarget(objects.status());
+  if (!objects.ok()) return AnnotateWithTarget(objects.status());
   std::map<std::string, uint64_t> sizes;
   for (const ObjectInfo& object : *objects) {
     if (!object.key.starts_with(folder)) continue;
@@ -283,7 +285,7 @@ StatusOr<std::map<std::string, uint64_t>> Repository::ListFolder(const std::stri
 
 bool Repository::PutMarker(const std::string& key) {
   StringSource empty("");
-  const Status stored = InTarget(store_->Put(key, 0, &empty));
+  const Status stored = AnnotateWithTarget(store_->Put(key, 0, &empty));
   if (!stored.ok()) VECTRON_LOG_WARN("backup: {}", stored.ToString());
   return stored.ok();
 }
@@ -293,7 +295,7 @@ void Repository::MarkGarbage() {
     has_unmarked_garbage_ = true;
 }
 
-Status Repository::InTarget(const Status& status) const {
+Status Repository::AnnotateWithTarget(const Status& status) const {
   return status.ok() ? status : Annotate(status, fmt::format("backup target '{}'", target_));
 }
 

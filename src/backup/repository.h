@@ -95,7 +95,7 @@ class Repository {
   bool PutMarker(const std::string& key);
   Status DeleteUnusedFiles(const TargetLock& lock, const CancellationCheck& check);
   // Adds the target's name to an error.
-  Status InTarget(const Status& status) const;
+  Status AnnotateWithTarget(const Status& status) const;
   Status NotFound(const std::string& name) const;
 
   const std::string target_;

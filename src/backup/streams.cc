@@ -27,8 +27,8 @@ StatusOr<size_t> VerifyingSource::Read(std::span<char> buffer) {
     hash_.Update({buffer.data(), count});
     offset_ += count;
   }
-  if (offset_ == file_.size_bytes && !std::exchange(is_at_end_, true)) verdict_ = VerifyEnd();
-  VECTRON_RETURN_IF_ERROR(verdict_);
+  if (offset_ == file_.size_bytes && !std::exchange(is_at_end_, true)) verify_status_ = VerifyEnd();
+  VECTRON_RETURN_IF_ERROR(verify_status_);
   return count;
 }
 

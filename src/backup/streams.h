@@ -42,7 +42,7 @@ class VerifyingSource final : public ByteSource {
   Sha256 hash_;
   uint64_t offset_ = 0;
   bool is_at_end_ = false;
-  Status verdict_;  // Valid once is_at_end_ is set.
+  Status verify_status_;  // Valid once is_at_end_ is set.
 };
 
 // Passes the bytes of `source` to `consume` in chunks of 1 MiB. The last chunk is shorter, and may

@@ -15,7 +15,7 @@ void JsonWriter::Open(char bracket) {
   first_ = true;
 }
 
-void JsonWriter::Separate() {
+void JsonWriter::WriteSeparator() {
   if (!first_) text_ += ',';
   first_ = false;
   text_ += '\n';
@@ -24,7 +24,7 @@ void JsonWriter::Separate() {
 
 void JsonWriter::Key(std::string_view key) {
   VECTRON_CHECK(!open_.empty() && open_.back() == '}');
-  Separate();
+  WriteSeparator();
   AppendJsonString(key, &text_);
   text_ += ": ";
 }
@@ -70,7 +70,7 @@ void JsonWriter::BeginArray(std::string_view key) {
 
 void JsonWriter::BeginElement() {
   VECTRON_CHECK(!open_.empty() && open_.back() == ']');
-  Separate();
+  WriteSeparator();
   Open('{');
 }
 

@@ -35,7 +35,7 @@ class JsonWriter {
 
  private:
   void Open(char bracket);
-  void Separate();
+  void WriteSeparator();
   void Key(std::string_view key);
 
   std::string text_;

@@ -130,7 +130,7 @@ StatusOr<bool> WaitJoined(server::Node* node, StopSignals* signals) {
     node->ReloadCertificates();
     const Status status = node->PollJoin();
     if (status.ok()) return true;
-    // No data is open yet, so this is about the cluster's or a peer's version.
+    // No data is open yet, so the incompatible version is the cluster's or a peer's.
     if (ReasonOf(status) == Reason::kIncompatibleFormat) return RejectedByCluster(status);
     if (ReasonOf(status) != Reason::kUnavailable) return status;
     if (last_logged != status.message()) {

@@ -31,7 +31,7 @@ uint64_t LogTruncator::LogBytesLimit() const {
 
 // A follower retains some entries because it may become leader and need to send them. Returns how
 // many entries of mean size fill half the log size limit, up to kTruncateEntries.
-uint64_t LogTruncator::EntriesKeptByFollower(uint64_t entries, uint64_t bytes) const {
+uint64_t LogTruncator::FollowerRetainedEntries(uint64_t entries, uint64_t bytes) const {
   return std::min(kTruncateEntries, entries * (LogBytesLimit() / 2) / bytes);
 }
 
@@ -46,7 +46,7 @@ LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex d
   if (services_->disk_full()) return point;
   point = outgoing_->LimitTruncation(point);
   if (!status.is_leader()) {
-    const uint64_t keep = status.is_sole_voter ? 0 : EntriesKeptByFollower(entries, bytes);
+    const uint64_t keep = status.is_sole_voter ? 0 : FollowerRetainedEntries(entries, bytes);
     return std::max(std::min(point, released_),
                     LogIndex(point.value() > keep ? point.value() - keep : 0));
   }

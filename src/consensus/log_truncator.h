@@ -51,7 +51,7 @@ class LogTruncator {
 
  private:
   uint64_t LogBytesLimit() const;
-  uint64_t EntriesKeptByFollower(uint64_t entries, uint64_t bytes) const;
+  uint64_t FollowerRetainedEntries(uint64_t entries, uint64_t bytes) const;
   // `entries` and `bytes` give the size of the log, which must not be empty.
   LogIndex TruncationPoint(const RawNode::Status& status, LogIndex durable, uint64_t entries,
                            uint64_t bytes) const;

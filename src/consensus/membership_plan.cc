@@ -12,7 +12,7 @@ const Member* Find(std::span<const Member> members, ReplicaId replica) {
   return found == members.end() ? nullptr : &*found;
 }
 
-bool Votes(std::span<const Member> members, ReplicaId replica) {
+bool IsVoterIn(std::span<const Member> members, ReplicaId replica) {
   const Member* member = Find(members, replica);
   return member != nullptr && !member->learner;
 }
@@ -27,8 +27,9 @@ std::vector<Member> AsVoters(std::span<const Member> members) {
 
 bool HasMembers(const GroupStatus& status, std::span<const Member> desired) {
   return !status.is_joint && status.members.size() == desired.size() &&
-         std::all_of(desired.begin(), desired.end(),
-                     [&](const Member& member) { return Votes(status.members, member.replica); });
+         std::all_of(desired.begin(), desired.end(), [&](const Member& member) {
+           return IsVoterIn(status.members, member.replica);
+         });
 }
 
 std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
@@ -46,7 +47,7 @@ std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
       if (!member.learner) next.push_back(member);
     }
     for (Member member : desired) {
-      if (Votes(status.members, member.replica)) continue;
+      if (IsVoterIn(status.members, member.replica)) continue;
       member.learner = true;
       next.push_back(member);
     }
@@ -56,7 +57,7 @@ std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
   std::vector<Member> next = AsVoters(desired);
   const bool has_transferee =
       std::any_of(desired.begin(), desired.end(),
-                  [&](const Member& member) { return Votes(status.members, member.replica); });
+                  [&](const Member& member) { return IsVoterIn(status.members, member.replica); });
   // If every desired member is new, keep the leader as a voter until one of them can take over.
   if (!has_transferee) next.push_back(*Find(status.members, status.self));
   return next;

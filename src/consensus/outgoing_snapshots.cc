@@ -14,7 +14,7 @@ namespace {
 // so the shorter time applies when the log is large. A follower that needs a snapshot requests it
 // again on every heartbeat.
 constexpr std::chrono::seconds kSnapshotIdle{10};
-constexpr std::chrono::seconds kCostlySnapshotIdle{1};
+constexpr std::chrono::seconds kSnapshotIdleWithLargeLog{1};
 
 }  // namespace
 
@@ -68,7 +68,7 @@ Status OutgoingSnapshots::OnSent(ReplicaId to, const Status& status, TimePoint n
 }
 
 void OutgoingSnapshots::WithdrawIfIdle(bool is_log_large, TimePoint now) {
-  const Duration idle_max = is_log_large ? kCostlySnapshotIdle : kSnapshotIdle;
+  const Duration idle_max = is_log_large ? kSnapshotIdleWithLargeLog : kSnapshotIdle;
   if (offered_->used + idle_max <= now) Withdraw();
 }
 

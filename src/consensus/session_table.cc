@@ -16,7 +16,7 @@ namespace {
 constexpr char kSessionTag = 's';
 constexpr char kResultTag = 'r';
 
-enum ResultKind : uint8_t { kValue = 0, kError = 1, kNotKept = 2 };
+enum ResultKind : uint8_t { kValue = 0, kError = 1, kOmitted = 2 };
 
 std::string SessionKey(uint64_t session) {
   std::string key(1, kSessionTag);
@@ -70,7 +70,7 @@ std::optional<ApplyResult> DecodeResult(std::string_view bytes) {
       if (!reader.Done() || error.ok()) return std::nullopt;
       return ApplyResult(std::move(error));
     }
-    case kNotKept:
+    case kOmitted:
       return ApplyResult(MakeError(Reason::kOutcomeForgotten,
                                    "this write was applied before; its result was too large to "
                                    "keep"));
@@ -179,7 +179,7 @@ std::string SessionTable::EncodeResult(const ApplyResult& result) const {
     bytes.push_back(kError);
     EncodeError(result.status(), &bytes);
   }
-  if (bytes.size() > options_.result_bytes_max) return std::string(1, kNotKept);
+  if (bytes.size() > options_.result_bytes_max) return std::string(1, kOmitted);
   return bytes;
 }
 

@@ -411,14 +411,14 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     leaves.reserve(parts_.size());
     CollectLeaves(&parts_, &leaves);
     bool any_ok = false;
-    bool any_in_doubt = false;
+    bool any_maybe_applied = false;
     bool any_outdated = false;
     for (const PartType* part : leaves) {
       any_ok |= part->outcome.ok();
-      any_in_doubt |= part->maybe_applied;
+      any_maybe_applied |= part->maybe_applied;
       any_outdated |= part->outdated != Outdated::kNo;
     }
-    const bool has_effects = Op::kIsWrite && (any_ok || any_in_doubt);
+    const bool has_effects = Op::kIsWrite && (any_ok || any_maybe_applied);
     if (op_.is_probe && any_ok) {
       catalog().Confirm(op_.collection);
     } else if (any_outdated && !has_effects) {

@@ -45,7 +45,7 @@ DotProductScale::DotProductScale(Metric metric, std::span<const float> vector,
   vector_ = *scratch;
 }
 
-float DotProductScale::Divided(float distance) const {
+float DotProductScale::Unscale(float distance) const {
   const double divided = distance / multiple_;
   const double size = std::abs(divided);
   if (size >= FLT_MIN || size == 0) return static_cast<float>(divided);

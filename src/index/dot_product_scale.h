@@ -28,10 +28,10 @@ class DotProductScale {
   // Converts a distance to vector() into the distance to the original vector. Results below FLT_MIN
   // map to subnormal floats that preserve order but not magnitude, so users see scores near 0 in
   // the correct order.
-  float ToMetric(float distance) const { return multiple_ == 1 ? distance : Divided(distance); }
+  float ToMetric(float distance) const { return multiple_ == 1 ? distance : Unscale(distance); }
 
  private:
-  float Divided(float distance) const;
+  float Unscale(float distance) const;
 
   std::span<const float> vector_;
   double multiple_ = 1;

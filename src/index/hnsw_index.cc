@@ -30,9 +30,9 @@ template <typename Scratch>
 class ThreadScratch {
  public:
   ThreadScratch() {
-    thread_local Kept cache;
-    if (!cache.taken) {
-      cache.taken = true;
+    thread_local CachedScratch cache;
+    if (!cache.in_use) {
+      cache.in_use = true;
       cache_ = &cache;
       scratch_ = &cache.scratch;
     } else {
@@ -41,7 +41,7 @@ class ThreadScratch {
     }
   }
   ~ThreadScratch() {
-    if (cache_ != nullptr) cache_->taken = false;
+    if (cache_ != nullptr) cache_->in_use = false;
   }
   ThreadScratch(const ThreadScratch&) = delete;
   ThreadScratch& operator=(const ThreadScratch&) = delete;
@@ -49,11 +49,11 @@ class ThreadScratch {
   Scratch* get() { return scratch_; }
 
  private:
-  struct Kept {
+  struct CachedScratch {
     Scratch scratch;
-    bool taken = false;
+    bool in_use = false;
   };
-  Kept* cache_ = nullptr;
+  CachedScratch* cache_ = nullptr;
   std::unique_ptr<Scratch> owned_scratch_;
   Scratch* scratch_ = nullptr;
 };

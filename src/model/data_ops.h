@@ -81,13 +81,13 @@ struct ChangeIdSet {
     kReplace = 1,  // Replaces the set, or creates it.
     kAdd = 2,      // kAdd and kRemove fail if the set does not exist.
     kRemove = 3,
-    kTake = 4,    // Renames the set `source`, which must exist, to `name`.
+    kRename = 4,  // Renames the set `source`, which must exist, to `name`.
     kDelete = 5,  // Succeeds even if the set does not exist.
   };
   std::string name;
   Kind kind = Kind::kReplace;
   std::vector<PointId> ids = {};  // For kReplace, kAdd and kRemove. At most kIdSetChangeIdsMax.
-  std::string source = {};        // For kTake.
+  std::string source = {};        // For kRename.
 };
 
 using WriteOp =

@@ -303,8 +303,9 @@ Status Validate(const CollectionConfig& config, const DeleteVectors& op, const L
 
 Status Validate(const CollectionConfig&, const ChangeIdSet& op, const Limits&) {
   VECTRON_RETURN_IF_ERROR(ValidateIdSetName(op.name));
-  const bool has_ids = op.kind != ChangeIdSet::Kind::kTake && op.kind != ChangeIdSet::Kind::kDelete;
-  if (op.kind == ChangeIdSet::Kind::kTake) {
+  const bool has_ids =
+      op.kind != ChangeIdSet::Kind::kRename && op.kind != ChangeIdSet::Kind::kDelete;
+  if (op.kind == ChangeIdSet::Kind::kRename) {
     VECTRON_RETURN_IF_ERROR(ValidateIdSetName(op.source));
     if (op.source == op.name) return InvalidArgument("an id set cannot be renamed to itself");
   }

@@ -223,7 +223,7 @@ Status CheckQuorumLost(const Group& group, const ClusterView& view) {
   for (const Replica& replica : group.replicas) {
     const ClusterView::Node& node = view.nodes()[replica.node];
     // The node is only presumed alive by a new placement leader.
-    if (node.alive && !node.heard) {
+    if (node.alive && !node.confirmed_alive) {
       return MakeError(
           Reason::kUnavailable,
           fmt::format("it is not yet known whether node {} is alive: retry in a few seconds",

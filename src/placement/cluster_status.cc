@@ -97,9 +97,9 @@ cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan
     cluster::ClusterStatus::Node& out = status.nodes.emplace_back();
     out.info = *node.info;
     out.alive = node.alive;
-    if (const auto last_heard = liveness.LastHeard(node.info->node)) {
+    if (const auto last_contact = liveness.LastContact(node.info->node)) {
       out.last_heartbeat_ms_ago =
-          std::chrono::duration_cast<std::chrono::milliseconds>(now - *last_heard).count();
+          std::chrono::duration_cast<std::chrono::milliseconds>(now - *last_contact).count();
     }
     out.replicas = liveness.Replicas(node.info->node);
   }

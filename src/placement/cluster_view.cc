@@ -52,7 +52,7 @@ ClusterView::ClusterView(const Catalog& catalog, const Liveness& liveness, TimeP
       AddShard(collection, shard, liveness, now, options);
     }
   }
-  for (const cluster::Tombstone& tombstone : liveness.Destroyed()) {
+  for (const cluster::Tombstone& tombstone : liveness.DestroyedReplicas()) {
     if (catalog.tombstones.contains(tombstone)) destroyed_.push_back(tombstone);
   }
 }
@@ -65,10 +65,11 @@ void ClusterView::AddNodes(const Liveness& liveness, TimePoint now, NodeId self,
     node.info = &info;
     const bool removed = info.state == cluster::NodeState::kRemoved;
     node.alive = !removed && (id == self || liveness.IsAlive(id, now));
-    node.heard = node.alive && (id == self || liveness.LastHeard(id).has_value());
+    node.confirmed_alive = node.alive && (id == self || liveness.LastContact(id).has_value());
     node.stable = !removed && liveness.IsStable(id, now);
     node.has_resource_alarm = node.alive && liveness.HasResourceAlarm(id);
-    node.dead = removed || (id != self && liveness.TimeSinceHeard(id, now) > options.repair_after);
+    node.dead =
+        removed || (id != self && liveness.TimeSinceContact(id, now) > options.repair_after);
   }
   shared_labels_.resize(nodes_.size() * nodes_.size());
   for (size_t a = 0; a < nodes_.size(); ++a) {

@@ -36,7 +36,7 @@ class ClusterView {
   struct Node {
     const cluster::NodeInfo* info = nullptr;
     bool alive = false;
-    bool heard = false;               // confirmed alive, not just presumed so by a new leader
+    bool confirmed_alive = false;     // not just presumed alive by a new leader
     bool dead = false;                // unreachable for longer than repair_after, or removed
     bool stable = false;              // see Liveness::IsStable
     bool has_resource_alarm = false;  // gets no new replicas or leaders

@@ -46,15 +46,15 @@ uint32_t DefaultReplicationFactor(const Catalog& catalog) {
 
 // Whether most workers that are presumed alive have sent a heartbeat. One that has not may have
 // failed together with the previous leader.
-bool HasHeardFromMostWorkers(const ClusterView& view) {
-  size_t heard_count = 0;
+bool AreMostWorkersConfirmedAlive(const ClusterView& view) {
+  size_t confirmed_count = 0;
   size_t alive = 0;
   for (const ClusterView::Node& node : view.nodes()) {
     if (!node.AcceptsReplicas(/*for_placement=*/false)) continue;
     ++alive;
-    heard_count += node.heard ? 1 : 0;
+    confirmed_count += node.confirmed_alive ? 1 : 0;
   }
-  return 2 * heard_count > alive || alive == 0;
+  return 2 * confirmed_count > alive || alive == 0;
 }
 
 // Returns the other node that has the request's internal address, or null.
@@ -129,7 +129,7 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
   {
     MutexLock lock(mutex_);
     const ClusterView view = MakeView(*catalog);
-    is_early = is_early && IsNewLeader() && !HasHeardFromMostWorkers(view);
+    is_early = is_early && IsNewLeader() && !AreMostWorkersConfirmedAlive(view);
     if (!is_early) placements = PlanCollection(config, view, scheduler_options_);
   }
   if (is_early) {

@@ -24,8 +24,8 @@ FenceScopes RequiredFences(const Catalog& before, const Catalog& after) {
   for (const auto& [name, info] : before.collections) {
     if (IsStagingName(name)) continue;  // No client uses it.
     const auto successor = after.collections.find(name);
-    const bool is_gone = successor == after.collections.end() || successor->second.id != info.id;
-    const FenceScope scope = is_gone ? FenceScope::kAll : ScopeOfChange(info, successor->second);
+    const bool is_dropped = successor == after.collections.end() || successor->second.id != info.id;
+    const FenceScope scope = is_dropped ? FenceScope::kAll : ScopeOfChange(info, successor->second);
     if (scope != FenceScope::kNone) scopes[name] = scope;
   }
   return scopes;
@@ -46,14 +46,14 @@ StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& c
 bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness) {
   const uint64_t version = shard.fence.version();
   if (version == 0) return true;
-  bool are_all_informed = true;
+  bool all_have_map = true;
   size_t voter_count = 0;
   size_t stuck_count = 0;
   for (const cluster::ShardReplica& replica : shard.replicas) {
     const cluster::ReplicaReport* report = liveness.ReportOf(shard.id, replica);
     // One replica suffices: it applies only committed entries.
     if (report != nullptr && report->fence_version >= version) return true;
-    are_all_informed &= liveness.MapVersion(replica.node) >= version;
+    all_have_map &= liveness.MapVersion(replica.node) >= version;
     if (replica.state == cluster::ReplicaState::kJoining) continue;
     ++voter_count;
     const bool has_failed = report != nullptr && !report->failure.empty();
@@ -61,7 +61,7 @@ bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness) {
   }
   // Without a quorum of intact replicas with free space, the shard may be unable to commit
   // anything, and dropping it is the remedy. Its workers enforce the fence from their map.
-  return are_all_informed && 2 * stuck_count >= voter_count;
+  return all_have_map && 2 * stuck_count >= voter_count;
 }
 
 }  // namespace vectron::placement

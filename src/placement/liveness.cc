@@ -32,8 +32,8 @@ void Liveness::Reset(TimePoint now) {
 void Liveness::OnPause(Duration duration) {
   leader_since_ += duration;
   for (auto& [node, entry] : entries_) {
-    entry.heard += duration;
-    entry.since += duration;
+    entry.last_contact += duration;
+    entry.alive_since += duration;
     for (auto& [replica, since] : entry.failing) since += duration;
   }
 }
@@ -47,8 +47,8 @@ bool Liveness::OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint n
   bool has_updates = !IsAlive(request.node, now);
   const auto [it, is_first] = entries_.try_emplace(request.node);
   Entry& entry = it->second;
-  if (is_first || has_updates) entry.since = now;
-  entry.heard = now;
+  if (is_first || has_updates) entry.alive_since = now;
+  entry.last_contact = now;
   entry.has_resource_alarm = request.has_resource_alarm;
   entry.map_version = request.map_version;
   std::vector<cluster::ReplicaReport> replicas = request.replicas;
@@ -73,21 +73,21 @@ bool Liveness::OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint n
   return has_updates || !entry.destroyed.empty();
 }
 
-Duration Liveness::TimeSinceHeard(NodeId node, TimePoint now) const {
+Duration Liveness::TimeSinceContact(NodeId node, TimePoint now) const {
   const auto entry = entries_.find(node);
-  return now - (entry == entries_.end() ? leader_since_ : entry->second.heard);
+  return now - (entry == entries_.end() ? leader_since_ : entry->second.last_contact);
 }
 
-std::optional<TimePoint> Liveness::LastHeard(NodeId node) const {
+std::optional<TimePoint> Liveness::LastContact(NodeId node) const {
   const auto entry = entries_.find(node);
   if (entry == entries_.end()) return std::nullopt;
-  return entry->second.heard;
+  return entry->second.last_contact;
 }
 
 bool Liveness::IsStable(NodeId node, TimePoint now) const {
   const auto entry = entries_.find(node);
   return entry != entries_.end() && IsAlive(node, now) &&
-         now - entry->second.since > alive_timeout_;
+         now - entry->second.alive_since > alive_timeout_;
 }
 
 const std::vector<cluster::ReplicaReport>& Liveness::Replicas(NodeId node) const {
@@ -126,7 +126,7 @@ uint64_t Liveness::MapVersion(NodeId node) const {
   return entry == entries_.end() ? 0 : entry->second.map_version;
 }
 
-std::vector<cluster::Tombstone> Liveness::Destroyed() const {
+std::vector<cluster::Tombstone> Liveness::DestroyedReplicas() const {
   std::vector<cluster::Tombstone> destroyed;
   for (const auto& [node, entry] : entries_) {
     destroyed.insert(destroyed.end(), entry.destroyed.begin(), entry.destroyed.end());

@@ -32,13 +32,13 @@ class Liveness {
   bool OnHeartbeat(const cluster::HeartbeatRequest& request, TimePoint now);
 
   bool IsAlive(NodeId node, TimePoint now) const {
-    return TimeSinceHeard(node, now) <= alive_timeout_;
+    return TimeSinceContact(node, now) <= alive_timeout_;
   }
   // The time since the node's last heartbeat or, if there was none, since this node became the
   // leader.
-  Duration TimeSinceHeard(NodeId node, TimePoint now) const;
-  // nullopt if this leader has not heard from the node.
-  std::optional<TimePoint> LastHeard(NodeId node) const;
+  Duration TimeSinceContact(NodeId node, TimePoint now) const;
+  // When the node last registered or sent a heartbeat to this leader; nullopt if never.
+  std::optional<TimePoint> LastContact(NodeId node) const;
   // Whether the node has been continuously alive for longer than `alive_timeout`. By then, the
   // death of any node that it replaces has been detected, so it is not mistaken for additional
   // capacity.
@@ -56,15 +56,15 @@ class Liveness {
   // The map version in the node's latest heartbeat, or 0.
   uint64_t MapVersion(NodeId node) const;
   // The tombstones whose replicas their nodes have reported as deleted.
-  std::vector<cluster::Tombstone> Destroyed() const;
+  std::vector<cluster::Tombstone> DestroyedReplicas() const;
 
   // Whether a live node reports its replica as the shard's leader.
   bool HasLeader(const cluster::ShardInfo& shard, TimePoint now) const;
 
  private:
   struct Entry {
-    TimePoint heard;
-    TimePoint since = heard;  // continuously alive since
+    TimePoint last_contact;
+    TimePoint alive_since = last_contact;  // without interruption
     uint64_t map_version = 0;
     std::vector<cluster::ReplicaReport> replicas = {};  // sorted by shard
     std::vector<cluster::ReplicaReport> previous_replicas = {};

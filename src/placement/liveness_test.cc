@@ -35,7 +35,7 @@ TEST_F(LivenessTest, NodeWithoutHeartbeatsIsDeadAfterTimeout) {
   EXPECT_FALSE(liveness_.IsAlive(kNode, kStart + seconds(6)));
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat(), kStart + seconds(8)));
   EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(13)));
-  EXPECT_EQ(liveness_.TimeSinceHeard(kNode, kStart + seconds(48)), seconds(40));
+  EXPECT_EQ(liveness_.TimeSinceContact(kNode, kStart + seconds(48)), seconds(40));
 }
 
 TEST_F(LivenessTest, OwnPauseDoesNotCountAgainstNodes) {
@@ -70,7 +70,7 @@ TEST_F(LivenessTest, OnHeartbeatReportsOnlySignificantChanges) {
   cluster::HeartbeatRequest done = MakeHeartbeat({grown});
   done.destroyed = {{GroupId(9), ReplicaId(3), kNode}, {GroupId(9), ReplicaId(4), NodeId(8)}};
   EXPECT_TRUE(liveness_.OnHeartbeat(done, kStart + seconds(61)));
-  EXPECT_EQ(liveness_.Destroyed(), std::vector{done.destroyed[0]})
+  EXPECT_EQ(liveness_.DestroyedReplicas(), std::vector{done.destroyed[0]})
       << "a node may only confirm its own tombstones";
 }
 

@@ -16,7 +16,7 @@ NodeSelector::NodeSelector(const ClusterView& view, const Limits& limits)
 bool NodeSelector::CanHost(const ClusterView::Group& group, size_t node) const {
   const ClusterView::Node& entry = view_->nodes()[node];
   if (!entry.IsEligible(group.is_placement())) return false;
-  if (limits_.only_heard && (!entry.alive || entry.has_resource_alarm)) return false;
+  if (limits_.require_confirmed_alive && (!entry.alive || entry.has_resource_alarm)) return false;
   if (!group.is_placement() && replica_counts_[node] >= limits_.replicas_max) return false;
   const auto is_on_node = [&](const ClusterView::Replica& replica) { return replica.node == node; };
   if (std::any_of(group.replicas.begin(), group.replicas.end(), is_on_node)) return false;
@@ -33,7 +33,8 @@ bool NodeSelector::CanHostNow(const ClusterView::Group& group, size_t node) cons
   // The placement group's state is small, so it is exempt from the joining limit.
   const bool has_join_capacity =
       group.is_placement() || joining_counts_[node] < limits_.joining_max;
-  const bool is_available = view_->nodes()[node].heard || !limits_.only_heard;
+  const bool is_available =
+      view_->nodes()[node].confirmed_alive || !limits_.require_confirmed_alive;
   return has_join_capacity && is_available && CanHost(group, node);
 }
 
@@ -60,7 +61,7 @@ std::optional<size_t> NodeSelector::Select(const ClusterView::Group& group,
       continue;
     }
     const ClusterView::Node& entry = view_->nodes()[node];
-    const int liveness_rank = entry.heard ? 0 : entry.alive ? 1 : 2;
+    const int liveness_rank = entry.confirmed_alive ? 0 : entry.alive ? 1 : 2;
     const std::tuple cost(liveness_rank, entry.has_resource_alarm, SharedLabels(node, others),
                           replica_counts_[node]);
     if (best.has_value() && best_cost <= cost) continue;

@@ -16,7 +16,7 @@ class NodeSelector {
     size_t replicas_max = 0;  // per node
     size_t joining_max = 0;   // concurrently joining replicas per node
     // If set, unreachable nodes are excluded, and nodes that are only presumed alive must wait.
-    bool only_heard = true;
+    bool require_confirmed_alive = true;
   };
 
   NodeSelector(const ClusterView& view, const Limits& limits);

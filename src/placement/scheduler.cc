@@ -21,7 +21,7 @@ bool IsUneven(size_t high_count, size_t low_count) {
 }
 
 // Whether the leader's disk is full or hung while a quorum of the group has healthy disks.
-bool ShouldLeaveDisk(const ClusterView& view, const Group& group) {
+bool ShouldReplaceLeaderOnBadDisk(const ClusterView& view, const Group& group) {
   if (!view.nodes()[group.replicas[group.leader->replica].node].has_resource_alarm) return false;
   const size_t healthy =
       std::count_if(group.replicas.begin(), group.replicas.end(), [&](const Replica& replica) {
@@ -33,10 +33,10 @@ bool ShouldLeaveDisk(const ClusterView& view, const Group& group) {
 
 std::optional<ReplicaId> NextPlacementLeader(const ClusterView& view) {
   const Group& group = view.groups().front();
-  if (!group.leader.has_value() || !ShouldLeaveDisk(view, group)) return std::nullopt;
+  if (!group.leader.has_value() || !ShouldReplaceLeaderOnBadDisk(view, group)) return std::nullopt;
   for (const Replica& replica : group.replicas) {
     const ClusterView::Node& node = view.nodes()[replica.node];
-    if (replica.is_member() && node.alive && node.heard && !node.has_resource_alarm)
+    if (replica.is_member() && node.alive && node.confirmed_alive && !node.has_resource_alarm)
       return replica.info.replica;
   }
   return std::nullopt;
@@ -100,7 +100,7 @@ class Planner {
         Remove(replica, &change);
       }
       if (replica.info.state != cluster::ReplicaState::kJoining || !replica.lost) continue;
-      const bool replaced = AddInsteadOf(replica, group, &change);
+      const bool replaced = AddReplacementFor(replica, group, &change);
       // a node will be available soon
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
       if (replaced || (!is_needed && change.target_nodes.size() > 1) ||
@@ -136,7 +136,7 @@ class Planner {
       if (!replica.lost) continue;
       const ClusterView::Node& node = view_.nodes()[replica.node];
       const bool is_permanent = !node.dead || node.info->state == cluster::NodeState::kRemoved;
-      const bool replaced = AddInsteadOf(replica, group, &change);
+      const bool replaced = AddReplacementFor(replica, group, &change);
       // a node will be available soon
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
       // Removing a permanently lost replica costs nothing, and lets its node host a new one.
@@ -200,7 +200,7 @@ class Planner {
       const ClusterView::Node& node = view_.nodes()[replica.node];
       if (node.IsEligible(group.is_placement())) continue;
       Change change(group);
-      if (AddInsteadOf(replica, group, &change)) {
+      if (AddReplacementFor(replica, group, &change)) {
         Remove(replica, &change);
         Submit(std::move(change));
         return;
@@ -299,7 +299,7 @@ class Planner {
     return count;
   }
 
-  bool AddInsteadOf(const Replica& replica, const Group& group, Change* change) {
+  bool AddReplacementFor(const Replica& replica, const Group& group, Change* change) {
     std::vector<size_t> others = change->target_nodes;
     std::erase(others, replica.node);
     return Add(selector_.Select(group, others), change);
@@ -312,10 +312,10 @@ class Planner {
     if (!group.leader.has_value() && !group.is_placement()) return false;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
-      const std::vector<ReplicaId>& kept_replicas = change->body.keep;
-      const bool is_kept = std::find(kept_replicas.begin(), kept_replicas.end(),
-                                     replica.info.replica) != kept_replicas.end();
-      if (!replica.is_leaving() || !replica.live || is_kept) continue;
+      const std::vector<ReplicaId>& retained_replicas = change->body.keep;
+      const bool is_retained = std::find(retained_replicas.begin(), retained_replicas.end(),
+                                         replica.info.replica) != retained_replicas.end();
+      if (!replica.is_leaving() || !replica.live || is_retained) continue;
       const auto applied = [](const Replica& r) {
         return r.report == nullptr ? LogIndex() : r.report->stats.applied;
       };
@@ -388,7 +388,7 @@ class LeaderPlanner {
         if (transfers_.size() >= options_.transfers_max) return std::move(transfers_);
         if (group.is_placement() || !group.leader.has_value() || group.is_changing()) continue;
         const auto pin = pinned.find(group.group);
-        if (pin == pinned.end() || ShouldLeaveDisk(view_, group)) {
+        if (pin == pinned.end() || ShouldReplaceLeaderOnBadDisk(view_, group)) {
           Consider(group, is_urgent);
         } else if (is_urgent) {
           ApplyPin(group, pin->second);
@@ -423,7 +423,7 @@ class LeaderPlanner {
   void Consider(const Group& group, bool is_urgent) {
     const size_t from = group.replicas[group.leader->replica].node;
     const bool must_transfer = !view_.nodes()[from].AcceptsReplicas(/*for_placement=*/false) ||
-                               ShouldLeaveDisk(view_, group);
+                               ShouldReplaceLeaderOnBadDisk(view_, group);
     if (must_transfer != is_urgent) return;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
@@ -497,8 +497,8 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
                                                           const ClusterView& view,
                                                           const SchedulerOptions& options) {
   // New replicas are empty, so the joining limit does not apply. The total is checked below.
-  NodeSelector selector(view,
-                        {.replicas_max = SIZE_MAX, .joining_max = SIZE_MAX, .only_heard = false});
+  NodeSelector selector(
+      view, {.replicas_max = SIZE_MAX, .joining_max = SIZE_MAX, .require_confirmed_alive = false});
   ClusterView::Group shard;
   const cluster::CollectionInfo collection{.config = config};
   shard.collection = &collection;

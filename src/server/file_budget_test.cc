@@ -10,11 +10,11 @@ namespace {
 TEST(FileBudgetTest, NeverExceedsTheLimit) {
   for (uint64_t limit = 100; limit < 2'000'000; limit += limit / 7 + 1) {
     const FileBudget budget = FileBudget::Of(limit, 4096);
-    const uint64_t promised =
+    const uint64_t reserved =
         2 * budget.connections_max + static_cast<uint64_t>(budget.store_open_files_max);
     EXPECT_GE(budget.connections_max, 1u) << limit;
     EXPECT_GE(budget.shard_count_max, 1u) << limit;
-    EXPECT_LE(promised, limit) << limit;
+    EXPECT_LE(reserved, limit) << limit;
     EXPECT_LE(budget.shard_count_max * storage::OpenFileShares::kShareMin,
               static_cast<size_t>(budget.store_open_files_max))
         << limit;

@@ -313,20 +313,20 @@ Status Node::Open() {
     placement_->OnMap(map);
   };
   VECTRON_ASSIGN_OR_RETURN(
-      worker_,
-      worker::Worker::Start(options, {.clock = clock,
-                                      .host = host_.get(),
-                                      .placement = network_->placement(),
-                                      .metrics = metrics_.get(),
-                                      .request_memory = request_memory_,
-                                      .on_map = on_map,
-                                      .destroyed = [this] { return placement_->Destroyed(); },
-                                      .generation = [this] { return generation_->Current(); },
-                                      .on_generation =
-                                          [this](const auto& acknowledged) {
-                                            generation_->OnAcknowledged(acknowledged);
-                                          },
-                                      .memory = &memory_}));
+      worker_, worker::Worker::Start(
+                   options, {.clock = clock,
+                             .host = host_.get(),
+                             .placement = network_->placement(),
+                             .metrics = metrics_.get(),
+                             .request_memory = request_memory_,
+                             .on_map = on_map,
+                             .destroyed = [this] { return placement_->DestroyedReplicas(); },
+                             .generation = [this] { return generation_->Current(); },
+                             .on_generation =
+                                 [this](const auto& acknowledged) {
+                                   generation_->OnAcknowledged(acknowledged);
+                                 },
+                             .memory = &memory_}));
   if (network_->server() != nullptr) network_->server()->worker().Attach(worker_.get());
   return OkStatus();
 }

@@ -19,7 +19,10 @@ namespace {
 static_assert(std::endian::native == std::endian::little,
               "results are stored in native byte order");
 
+// The newest format. Formats up to 11 belong to cluster version 1. The proposer must gate every
+// later one on the cluster version (model/cluster_version.h).
 constexpr uint32_t kCommandFormat = 12;
+// Requires feature::kVectorChanges.
 constexpr uint32_t kVectorChangeFormat = 12;
 // First format whose conditions are messages instead of JSON text.
 constexpr uint32_t kFilterMessageFormat = 11;
@@ -91,7 +94,7 @@ struct LimitsAndFormat {
   uint32_t operator()(const ClearPayload&) const { return 1; }
 };
 
-bool IsNewKind(const VectorConfig& config) {
+bool RequiresSparseFormat(const VectorConfig& config) {
   return config.kind != VectorKind::kDense || config.metric == Metric::kManhattan;
 }
 
@@ -99,8 +102,8 @@ bool IsNewKind(const VectorConfig& config) {
 uint32_t FormatOf(const DescriptionPtr& description) {
   if (!description->slots.empty()) return kVectorChangeFormat;
   const auto& vectors = description->vectors;
-  return std::any_of(vectors.begin(), vectors.end(), IsNewKind) ? kSparseFormat
-                                                                : kRangeVersionFormat;
+  return std::any_of(vectors.begin(), vectors.end(), RequiresSparseFormat) ? kSparseFormat
+                                                                           : kRangeVersionFormat;
 }
 
 Status Malformed(std::string_view what) {

@@ -31,14 +31,14 @@ void IdTable::Insert(uint32_t hash, index::Slot slot) {
   VECTRON_CHECK(slot != index::kNoSlot);
   if ((size_ + 1) * 8 > entries_.size() * kMaxLoadEighths)
     Rehash(entries_.size() + entries_.size() / 2);
-  size_t i = Home(hash);
+  size_t i = HomeBucket(hash);
   while (entries_[i].slot != index::kNoSlot) i = NextPosition(i);
   entries_[i] = {hash, slot};
   ++size_;
 }
 
 size_t IdTable::PositionOf(uint32_t hash, index::Slot slot) const {
-  size_t i = Home(hash);
+  size_t i = HomeBucket(hash);
   while (entries_[i].slot != slot) {
     VECTRON_CHECK(entries_[i].slot != index::kNoSlot);
     i = NextPosition(i);
@@ -54,7 +54,7 @@ void IdTable::Erase(uint32_t hash, index::Slot slot) {
   // Backward-shift deletion (Knuth, TAOCP 3, 6.4, algorithm R): no tombstones.
   size_t hole = PositionOf(hash, slot);
   for (size_t i = NextPosition(hole); entries_[i].slot != index::kNoSlot; i = NextPosition(i)) {
-    const size_t home_bucket = Home(entries_[i].hash);
+    const size_t home_bucket = HomeBucket(entries_[i].hash);
     const bool stays_in_place = hole < i
                                     ? (home_bucket > hole && home_bucket <= i)
                                     : (home_bucket > hole || home_bucket <= i);  // wraps around

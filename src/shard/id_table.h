@@ -24,7 +24,7 @@ class IdTable {
   // Returns the slot with this hash for which `is_same(slot)` is true, or kNoSlot.
   template <typename IsSame>
   index::Slot Find(uint32_t hash, IsSame&& is_same) const {
-    for (size_t i = Home(hash);; i = NextPosition(i)) {
+    for (size_t i = HomeBucket(hash);; i = NextPosition(i)) {
       const Entry& entry = entries_[i];
       if (entry.slot == index::kNoSlot) return index::kNoSlot;
       if (entry.hash == hash && is_same(entry.slot)) return entry.slot;
@@ -48,7 +48,7 @@ class IdTable {
   };
 
   // Monotonic in the hash.
-  size_t Home(uint32_t hash) const {
+  size_t HomeBucket(uint32_t hash) const {
     return static_cast<size_t>((static_cast<uint64_t>(hash) * entries_.size()) >> 32);
   }
   size_t NextPosition(size_t i) const { return i + 1 == entries_.size() ? 0 : i + 1; }

@@ -32,7 +32,7 @@ constexpr uint32_t kHitCountMax = uint32_t{1} << 28;
 constexpr size_t kHitBytes =
     2 * sizeof(index::Hit) + sizeof(PointIndex::Neighbor) + sizeof(ScoredRecord);
 
-uint32_t WantedHits(const SearchQuery& query) { return std::min(query.k, kHitCountMax); }
+uint32_t RequestedHitCount(const SearchQuery& query) { return std::min(query.k, kHitCountMax); }
 
 bool PassesThreshold(Metric metric, float score, float threshold) {
   return !IsBetterScore(metric, threshold, score);
@@ -72,8 +72,9 @@ uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const Vector
   constexpr uint32_t kPageBeamMin = 256;
   const uint32_t ef = BaseEf(query, default_ef, config);
   if (query.after.has_value()) return std::max(ef, kPageBeamMin);
-  return query.offset == 0 ? ef
-                           : std::max({ef, kPageBeamMin, std::bit_ceil(2 * WantedHits(query))});
+  return query.offset == 0
+             ? ef
+             : std::max({ef, kPageBeamMin, std::bit_ceil(2 * RequestedHitCount(query))});
 }
 
 // Returns the number of extra hits to fetch on the given search attempt.
@@ -130,7 +131,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
   const VectorConfig& config = schema.vector(number);
   const Metric metric = OrderOf(query, config);
-  const uint32_t k = WantedHits(query);
+  const uint32_t k = RequestedHitCount(query);
   index::SearchOptions options;
   options.ef = EffectiveEf(query, limits.ef, config);
   options.exact = query.params.exact();

@@ -77,9 +77,10 @@ class Purger {
     VECTRON_ASSIGN_OR_RETURN(const uint64_t spare_bytes, SpareBytes(files, live_bytes(0)));
     // RocksDB takes the cutoff as a fraction of the files. Their number grows during the step, so
     // it can move about twice as much as planned.
-    uint64_t room_bytes = spare_bytes / 3;
+    uint64_t budget_bytes = spare_bytes / 3;
     size_t count = 1;
-    while (count < count_max && live_bytes(count) <= room_bytes) room_bytes -= live_bytes(count++);
+    while (count < count_max && live_bytes(count) <= budget_bytes)
+      budget_bytes -= live_bytes(count++);
     options_.blob_garbage_collection_age_cutoff =
         std::min(1.0, (static_cast<double>(count) + 0.5) / static_cast<double>(blobs.size()));
     const uint64_t last = blobs[count - 1].blob_file_number;
@@ -89,8 +90,9 @@ class Purger {
   }
 
   // Compacts the key range of each run of adjacent tables that satisfy `should_rewrite`.
-  template <typename IsWanted>
-  Status RewriteTables(const rocksdb::ColumnFamilyMetaData& files, const IsWanted& should_rewrite) {
+  template <typename Predicate>
+  Status RewriteTables(const rocksdb::ColumnFamilyMetaData& files,
+                       const Predicate& should_rewrite) {
     for (const rocksdb::LevelMetaData& level : files.levels) {
       const std::vector<rocksdb::SstFileMetaData>& tables = level.files;
       for (auto end = tables.begin(); end != tables.end();) {

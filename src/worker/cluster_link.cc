@@ -198,7 +198,7 @@ Duration ClusterLink::Inspect() {
   const size_t replica_count = summary.size();
   const bool has_changes = summary != reported_ ||
                            environment_.lifecycle->map_version() != reported_map_version_ ||
-                           Destroyed() != reported_destroyed_;
+                           DestroyedReplicas() != reported_destroyed_;
   const bool is_due = environment_.clock->Now() >= next_heartbeat_;
   has_unreported_changes_ = has_changes && heartbeat_in_flight_;
   if (Registered().ok() && (has_changes || is_due) && !heartbeat_in_flight_.exchange(true)) {
@@ -213,8 +213,8 @@ Duration ClusterLink::Inspect() {
   return is_quiet ? std::max(options_.poll, quiet_poll) : options_.poll;
 }
 
-std::vector<cluster::Tombstone> ClusterLink::Destroyed() const {
-  std::vector<cluster::Tombstone> destroyed = environment_.lifecycle->Destroyed();
+std::vector<cluster::Tombstone> ClusterLink::DestroyedReplicas() const {
+  std::vector<cluster::Tombstone> destroyed = environment_.lifecycle->DestroyedReplicas();
   if (!environment_.destroyed) return destroyed;
   const std::vector<cluster::Tombstone> others = environment_.destroyed();
   destroyed.insert(destroyed.end(), others.begin(), others.end());
@@ -267,7 +267,7 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
     report.replica = failure.key.replica;
     report.failure = std::string(failure.error.message());
   }
-  request.destroyed = Destroyed();
+  request.destroyed = DestroyedReplicas();
   reported_destroyed_ = request.destroyed;
   reported_ = std::move(summary);
   reported_map_version_ = request.map_version;

@@ -97,7 +97,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   // Proposes the map's fence to a shard that this node leads, unless it is already applied.
   void CommitFence(const HostedShard& hosted);
   // Returns the tombstones whose replicas have been completely removed from this node.
-  std::vector<cluster::Tombstone> Destroyed() const;
+  std::vector<cluster::Tombstone> DestroyedReplicas() const;
   void SendHeartbeat(std::map<ShardId, ReplicaSummary> summary);
   void OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& response);
 

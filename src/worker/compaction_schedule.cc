@@ -35,9 +35,9 @@ bool CompactionSchedule::IsDue(const Observed& replica, TimePoint now, Duration 
   if (garbage_.empty()) return false;
   const Duration waited = now - first_seen_;
   if (waited >= delay_max) return true;
-  const bool frees_much =
+  const bool has_high_garbage_ratio =
       replica.store_bytes >= kSmallStoreBytes && GarbageFraction(replica) >= kLargeFraction;
-  if (replica.is_memory_full || frees_much) {
+  if (replica.is_memory_full || has_high_garbage_ratio) {
     const Duration quiet_time = replica.is_memory_full ? kQuietTimeWhenFull : kQuietTime;
     return now - last_grown_ >= quiet_time || waited >= kDelay;
   }

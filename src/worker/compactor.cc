@@ -74,7 +74,7 @@ void Compactor::Stop() {
   thread_.Stop();
 }
 
-bool Compactor::IsWanted(const Job& job) const {
+bool Compactor::ShouldRun(const Job& job) const {
   const HostedShardPtr current = environment_.table->Find(job.shard);
   return !stopping_ && current != nullptr && current->shard == job.hosted->shard &&
          environment_.clock->Now() < job.read.deadline &&
@@ -101,7 +101,7 @@ void Compactor::Tick() {
   const bool is_memory_full = IsMemoryFull();
   MutexLock lock(mutex_);
   for (Job* job : jobs_) {
-    if (!IsWanted(*job)) job->cancelled = true;
+    if (!ShouldRun(*job)) job->cancelled = true;
   }
   if (!environment_.host->HasAbandonedEntries()) log_clean_at_ = now;
   bool has_work = now - log_clean_at_ >= kAbandonedDelay;
@@ -183,7 +183,7 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::R
   }
   {
     MutexLock lock(mutex_);
-    job->cancelled = !IsWanted(*job);
+    job->cancelled = !ShouldRun(*job);
     jobs_.insert(job.get());
   }
   job->status = job->compaction.emplace(job->hosted->shard.get(), &job->cancelled).Run();

@@ -59,7 +59,7 @@ class Compactor {
   std::unique_ptr<Job> Begin(ShardId shard, const cluster::ReadOptions& read, Duration log_timeout);
   // Purges the log once for all jobs, and commits the successful ones.
   void Finish(const std::vector<std::unique_ptr<Job>>& jobs);
-  bool IsWanted(const Job& job) const;
+  bool ShouldRun(const Job& job) const;
 
   const Environment environment_;
   const Duration delay_max_;

@@ -255,7 +255,7 @@ Status RequestHandler::TranslateGroupError(const Status& status, ShardId shard) 
 void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
   const bool is_open = static_cast<bool>(ticket);
-  auto finish = Counted(Operation::kWrite, std::move(ticket), std::move(done));
+  auto finish = WithMetrics(Operation::kWrite, std::move(ticket), std::move(done));
   if (!is_open) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
@@ -600,7 +600,7 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
 void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
   const bool is_open = static_cast<bool>(ticket);
-  auto finish = Counted(Operation::kMark, std::move(ticket), std::move(done));
+  auto finish = WithMetrics(Operation::kMark, std::move(ticket), std::move(done));
   if (!is_open) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
@@ -632,7 +632,7 @@ void RequestHandler::Compact(cluster::CompactRequest request,
                              Callback<cluster::CompactResult> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
   const bool is_open = static_cast<bool>(ticket);
-  auto finish = Counted(Operation::kCompact, std::move(ticket), std::move(done));
+  auto finish = WithMetrics(Operation::kCompact, std::move(ticket), std::move(done));
   if (!is_open) return finish(ShuttingDown());
   const StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
@@ -649,7 +649,7 @@ void RequestHandler::Compact(cluster::CompactRequest request,
 void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
   const bool is_open = static_cast<bool>(ticket);
-  auto finish = Counted(Operation::kVerify, std::move(ticket), std::move(done));
+  auto finish = WithMetrics(Operation::kVerify, std::move(ticket), std::move(done));
   if (!is_open) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());

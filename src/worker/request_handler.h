@@ -77,7 +77,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
 
   // Wraps `done` to record metrics and to hold `ticket` until the response has been delivered.
   template <typename T>
-  Callback<T> Counted(Operation operation, RequestTracker::Ticket ticket, Callback<T> done) {
+  Callback<T> WithMetrics(Operation operation, RequestTracker::Ticket ticket, Callback<T> done) {
     return [self = shared_from_this(), operation, begin = environment_.clock->Now(),
             ticket = std::move(ticket), done = std::move(done)](StatusOr<T> result) mutable {
       self->environment_.metrics->OnRequest(operation, result.status(),

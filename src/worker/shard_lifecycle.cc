@@ -134,7 +134,7 @@ bool ShardLifecycle::HasEntryOf(ShardId shard) const {
   return first != entries_.end() && first->first.shard == shard;
 }
 
-bool ShardLifecycle::HasOther(const ReplicaKey& key) const {
+bool ShardLifecycle::HasOtherReplicaOfShard(const ReplicaKey& key) const {
   for (auto it = entries_.lower_bound({key.shard, ReplicaId()});
        it != entries_.end() && it->first.shard == key.shard; ++it) {
     if (it->first != key && it->second.exists) return true;
@@ -153,9 +153,9 @@ void ShardLifecycle::AdvanceRange(Entries::iterator it, Entries::iterator end) {
   while (it != end) {
     Advance(it->first, &it->second);
     const Entry& entry = it->second;
-    const bool is_over = !entry.exists && !entry.desired.has_value() && !entry.is_tombstoned &&
-                         (entry.state == State::kIdle || entry.state == State::kFailed);
-    it = is_over ? entries_.erase(it) : std::next(it);
+    const bool is_obsolete = !entry.exists && !entry.desired.has_value() && !entry.is_tombstoned &&
+                             (entry.state == State::kIdle || entry.state == State::kFailed);
+    it = is_obsolete ? entries_.erase(it) : std::next(it);
   }
 }
 
@@ -196,7 +196,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
   }
   // Do not create a replica that is already being removed.
   const bool is_needed = entry->exists || entry->desired->state != cluster::ReplicaState::kLeaving;
-  if (entry->state == State::kIdle && is_needed && !HasOther(key)) {
+  if (entry->state == State::kIdle && is_needed && !HasOtherReplicaOfShard(key)) {
     entry->state = State::kOpening;
     entry->exists = true;
     Submit([this, key, desired = *entry->desired] { Open(key, desired); });
@@ -527,7 +527,7 @@ std::vector<ShardLifecycle::Failure> ShardLifecycle::Failures() const {
   return failures;
 }
 
-std::vector<cluster::Tombstone> ShardLifecycle::Destroyed() const {
+std::vector<cluster::Tombstone> ShardLifecycle::DestroyedReplicas() const {
   MutexLock lock(mutex_);
   std::vector<cluster::Tombstone> destroyed;
   for (const cluster::Tombstone& tombstone : tombstones_) {

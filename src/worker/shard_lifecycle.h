@@ -99,7 +99,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   };
   std::vector<Failure> Failures() const;
   // Returns the tombstones in the last map whose replicas have been completely removed.
-  std::vector<cluster::Tombstone> Destroyed() const;
+  std::vector<cluster::Tombstone> DestroyedReplicas() const;
 
   struct Counts {
     size_t opening = 0;
@@ -150,7 +150,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // adopted.
   Entry& EntryOf(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasEntryOf(ShardId shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool HasOther(const ReplicaKey& key) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool HasOtherReplicaOfShard(const ReplicaKey& key) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   Status CheckAllServing(bool ignore_stuck) const;
 
   // Starts the next step toward the entry's desired state.

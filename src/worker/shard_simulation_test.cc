@@ -141,7 +141,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
                                                                            : Reason::kUnavailable,
                        "");
     }
-    if (header.not_after != 0) LeaveOut(header.not_after, &*decoded->op);
+    if (header.not_after != 0) SkipNewerPoints(header.not_after, &*decoded->op);
     const StatusOr<uint64_t> changed_count = model_.Apply(index, *decoded->op);
     if (!changed_count.ok()) return changed_count.status();
     return EncodeOutcome(*changed_count);
@@ -178,7 +178,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
   }
 
   // Removes the points that are missing or were written after `not_after`.
-  void LeaveOut(uint64_t not_after, WriteOp* write) const {
+  void SkipNewerPoints(uint64_t not_after, WriteOp* write) const {
     const auto is_left_out = [&](const PointId& id) {
       const auto stored = model_.points().find(id);
       return stored == model_.points().end() || stored->second.version > not_after;

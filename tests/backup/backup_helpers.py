@@ -91,9 +91,9 @@ def run_backup(server, *args):
 
 def backup(server, *args):
     """Returns the JSON output of a `vectron backup` command that must succeed."""
-    done = run_backup(server, *args, "--json")
-    assert done.returncode == 0, done.stdout + done.stderr
-    return json.loads(done.stdout)
+    completed = run_backup(server, *args, "--json")
+    assert completed.returncode == 0, completed.stdout + completed.stderr
+    return json.loads(completed.stdout)
 
 
 def backup_names(server, *args):

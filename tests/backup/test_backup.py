@@ -240,8 +240,8 @@ def test_damaged_files_are_detected(server):
         for damaged in (flipped, intact[:-1]):
             path.write_bytes(damaged)
             for command in (["verify"], ["restore", "--replace"], ["restore", "--as=copy"]):
-                done = run_backup(server, *command, "damaged")
-                assert done.returncode == 4, done.stderr
+                completed = run_backup(server, *command, "damaged")
+                assert completed.returncode == 4, completed.stderr
             assert contents(server, "shoes") == shoes and not exists(server, "copy")
         path.write_bytes(intact)
         backup(server, "verify", "damaged")
@@ -257,9 +257,9 @@ def test_unusable_targets_fail_cleanly(make_server, tmp_path):
     ).start()
     shoes = fill(server, "shoes", 10)
     for target, exit_code in (("blocked", 1), ("down", 1), ("unknown", 2)):
-        done = run_backup(server, "create", "first", "--target", target)
-        assert done.returncode == exit_code and target in done.stderr, done.stderr
-        assert "hunter2" not in done.stderr + server.log()
+        completed = run_backup(server, "create", "first", "--target", target)
+        assert completed.returncode == exit_code and target in completed.stderr, completed.stderr
+        assert "hunter2" not in completed.stderr + server.log()
     assert run_backup(server, "create", "../escape").returncode == 2
     assert contents(server, "shoes") == shoes
     (tmp_path / "blocked").unlink()

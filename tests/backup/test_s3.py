@@ -38,6 +38,6 @@ def test_round_trip_to_a_new_server(make_server, target_flag):
 def test_wrong_credentials_are_reported_but_not_shown(make_server, target_flag):
     env = CREDENTIALS | {"AWS_SECRET_ACCESS_KEY": "wrong-secret"}
     server = make_server(target_flag, env=env).start()
-    done = run_backup(server, "list")
-    assert done.returncode == 1 and "SignatureDoesNotMatch" in done.stderr
-    assert "wrong-secret" not in done.stderr + server.log()
+    completed = run_backup(server, "list")
+    assert completed.returncode == 1 and "SignatureDoesNotMatch" in completed.stderr
+    assert "wrong-secret" not in completed.stderr + server.log()

@@ -30,7 +30,7 @@ def js_directory(tmp_path_factory):
 
 
 def test_js_client(js_directory, shared_server):
-    done = subprocess.run(
+    completed = subprocess.run(
         ["node", "--test", "client_test.mjs"],
         cwd=js_directory,
         timeout=300,
@@ -39,6 +39,6 @@ def test_js_client(js_directory, shared_server):
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert completed.returncode == 0, completed.stdout + completed.stderr
     # Make sure that the tests ran. The pattern matches both TAP and Node's spec format.
-    assert re.search(r"^\W+ pass 4$", done.stdout, re.MULTILINE), done.stdout
+    assert re.search(r"^\W+ pass 4$", completed.stdout, re.MULTILINE), completed.stdout

@@ -116,7 +116,7 @@ def test_new_node_does_not_guess_between_two_clusters(make_cluster, make_server)
     ],
 )
 def test_invalid_cluster_settings_are_rejected(run, tmp_path, flags, message):
-    done = run(
+    completed = run(
         "serve",
         "--data-dir",
         tmp_path / "data",
@@ -126,5 +126,5 @@ def test_invalid_cluster_settings_are_rejected(run, tmp_path, flags, message):
         "127.0.0.1:0",
         *flags,
     )
-    assert done.returncode == 2
-    assert message in done.stderr, done.stderr
+    assert completed.returncode == 2
+    assert message in completed.stderr, completed.stderr

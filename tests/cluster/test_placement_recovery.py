@@ -32,8 +32,8 @@ def spawn_with(node, flags):
 
 def placement_members(node):
     """The placement group's members, or None while the node cannot reach a leader."""
-    done = node.client("admin", "status", "--json", check=False)
-    placement = json.loads(done.stdout)["placement"] if done.returncode == 0 else {}
+    completed = node.client("admin", "status", "--json", check=False)
+    placement = json.loads(completed.stdout)["placement"] if completed.returncode == 0 else {}
     return placement["replicas"] if "leader_node_id" in placement else None
 
 

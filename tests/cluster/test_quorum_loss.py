@@ -49,8 +49,8 @@ def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collectio
     wait_for(lambda: "--accept-data-loss" in recover().stderr)
     warned = recover()
     assert warned.returncode == 2 and "1 of 3 replicas" in warned.stderr
-    done = recover("--accept-data-loss")
-    assert done.returncode == 0, done.stderr
+    completed = recover("--accept-data-loss")
+    assert completed.returncode == 0, completed.stderr
     assert [get(first, point) for point in range(1, 31)] == list(range(1, 31))
     put(survivor, 1, 111)
 

@@ -65,7 +65,7 @@ class Workload:
     def check(self, program):
         """Fails unless the history is linearizable."""
         assert not self.wrong, self.wrong[:3]
-        done = subprocess.run(
+        completed = subprocess.run(
             [program],
             input="\n".join(self.lines),
             text=True,
@@ -73,8 +73,8 @@ class Workload:
             timeout=300,
             check=False,
         )
-        assert done.returncode == 0, done.stdout[-5000:] + done.stderr
-        return done.stdout
+        assert completed.returncode == 0, completed.stdout[-5000:] + completed.stderr
+        return completed.stdout
 
     # Client threads -----------------------------------------------------------
 

@@ -74,14 +74,14 @@ def test_timed_experiments_measure_vectron_and_skip_a_missing_peer(finished):
 
 
 def test_publishing_states_sizes_and_losses_and_keeps_the_prose(finished, tmp_path):
-    ours = finished[1]["cells"]["ingestion-vectron-single-200-8x1000"]
-    theirs = copy.deepcopy(ours) | {"system": "milvus"}
-    theirs["result"]["acknowledged_s"] /= 2
-    theirs["result"]["indexed_s"] *= 2
+    vectron_cell = finished[1]["cells"]["ingestion-vectron-single-200-8x1000"]
+    milvus_cell = copy.deepcopy(vectron_cell) | {"system": "milvus"}
+    milvus_cell["result"]["acknowledged_s"] /= 2
+    milvus_cell["result"]["indexed_s"] *= 2
     (tmp_path / "docs").mkdir()
     for name in ("README.md", "docs/comparison.md"):
         (tmp_path / name).write_text((ROOT / name).read_text() + "Closing words.")
-    report.publish(finished[1] | {"cells": {"a": ours, "b": theirs}}, tmp_path)
+    report.publish(finished[1] | {"cells": {"a": vectron_cell, "b": milvus_cell}}, tmp_path)
     text = (tmp_path / "docs" / "comparison.md").read_text()
     losses = text.split("### Where Vectron loses")[1].split("###")[0]
     assert "Last acknowledgement" in losses and "indexed" not in losses

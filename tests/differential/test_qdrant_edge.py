@@ -118,13 +118,16 @@ def test_intended_value_difference(shared_server, tmp_path, name):
 
 @pytest.mark.parametrize("name", QUERY_DIFFERENCES)
 def test_intended_query_difference(shared_server, tmp_path, name):
-    body, ours, theirs = QUERY_DIFFERENCES[name]
+    body, vectron_result, qdrant_result = QUERY_DIFFERENCES[name]
     indexes = {"items[].v": "integer"}
     points = [
         {"id": i, "vector": {"Euclid": [i, 0, 0, 0]}, "payload": {"items": [{"v": i}, {}]}}
         for i in (1, 2)
     ]
-    for engine, ids in (Vectron(shared_server, indexes), ours), (Qdrant(tmp_path, indexes), theirs):
+    for engine, ids in (
+        (Vectron(shared_server, indexes), vectron_result),
+        (Qdrant(tmp_path, indexes), qdrant_result),
+    ):
         with contextlib.closing(engine):
             engine.write("upsert", {"points": points})
             assert [point_id for point_id, _ in engine.query(body)] == ids, engine
@@ -162,11 +165,11 @@ def test_multilingual_finds_every_word_that_qdrant_finds(shared_server, tmp_path
                 if finds(i, word)
             }
 
-    ours = found_by(Vectron(shared_server, {"v": MULTILINGUAL}))
-    theirs = found_by(Qdrant(tmp_path, {"v": MULTILINGUAL}))
-    assert ours >= theirs >= {"API", "ไทย", "語", "アドレス"}
+    vectron_result = found_by(Vectron(shared_server, {"v": MULTILINGUAL}))
+    qdrant_result = found_by(Qdrant(tmp_path, {"v": MULTILINGUAL}))
+    assert vectron_result >= qdrant_result >= {"API", "ไทย", "語", "アドレス"}
     # Neither engine separates a particle from a Korean word.
-    assert "학교" not in ours
+    assert "학교" not in vectron_result
 
 
 @pytest.mark.parametrize(

@@ -101,8 +101,8 @@ def test_named_key_keeps_its_limits_on_a_node_without_a_static_key(server):
 
 def test_value_exists_revokes_a_token(secured_server, manager):
     users = create(manager, "users")
-    witness = {"collection": "users", "matches": [{"key": "of", "value": "users"}]}
-    caller = Caller(secured_server, jwt(access="r", value_exists=witness))
+    required_point = {"collection": "users", "matches": [{"key": "of", "value": "users"}]}
+    caller = Caller(secured_server, jwt(access="r", value_exists=required_point))
     assert caller.status("GET", "/metrics") == 200
     manager.result("POST", f"{users}/points/payload", {"points": [1], "payload": {"of": "nobody"}})
     assert caller.status("GET", "/metrics") == 401
@@ -211,5 +211,9 @@ def test_commands_send_the_key(secured_server, run):
     ],
 )
 def test_unusable_key_stops_the_server(run, tmp_path, flags):
-    done = run("serve", "--data-dir", tmp_path / "data", *flags, cwd=tmp_path)
-    assert done.returncode != 0 and "api-key" in done.stderr and "secrets" not in done.stderr
+    completed = run("serve", "--data-dir", tmp_path / "data", *flags, cwd=tmp_path)
+    assert (
+        completed.returncode != 0
+        and "api-key" in completed.stderr
+        and "secrets" not in completed.stderr
+    )

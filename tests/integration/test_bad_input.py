@@ -121,8 +121,8 @@ def test_payload_depth_limit_is_configurable(make_server, run, tmp_path):
     assert code == 400 and response["status"]["reason"] == "LIMIT_EXCEEDED", response
     code, response = server.http("GET", "/collections/c/points/1")
     assert code == 200 and response["result"]["payload"] == nested(256)["points"][0]["payload"]
-    done = run("serve", "--data-dir", tmp_path / "other", "--payload-depth-max", "257")
-    assert done.returncode == 2 and "256" in done.stderr
+    completed = run("serve", "--data-dir", tmp_path / "other", "--payload-depth-max", "257")
+    assert completed.returncode == 2 and "256" in completed.stderr
 
 
 def test_oversized_response_is_rejected_but_scroll_paginates(make_server):

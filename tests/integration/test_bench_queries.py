@@ -71,7 +71,7 @@ def make_texts(directory):
 def test_benchmark_runs_and_finds_the_exact_results(binary, tmp_path):
     make_texts(tmp_path)
     out = tmp_path / "queries.json"
-    done = subprocess.run(
+    completed = subprocess.run(
         [
             ROOT / "bench" / "queries.sh",
             tmp_path,
@@ -90,8 +90,8 @@ def test_benchmark_runs_and_finds_the_exact_results(binary, tmp_path):
         timeout=300,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert completed.returncode == 0, completed.stdout + completed.stderr
     result = json.loads(out.read_text())
     assert (result["filters"]["recall"], result["filters"]["forbidden"]) == (1, 0)
     assert result["words"]["both_us"] > 0 and result["fields"]["points"] == 400
-    assert "worst filter" in done.stdout and "a keyword index" in done.stdout
+    assert "worst filter" in completed.stdout and "a keyword index" in completed.stdout

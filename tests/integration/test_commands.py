@@ -57,8 +57,12 @@ def loaded(shared_server, vectors, tmp_path_factory):
 
 def test_unknown_command_is_reported(run):
     for arguments in (["foo"], ["foo", "--help"]):
-        done = run(*arguments)
-        assert done.returncode == 2 and "'foo'" in done.stderr and "serve" in done.stderr, done
+        completed = run(*arguments)
+        assert (
+            completed.returncode == 2
+            and "'foo'" in completed.stderr
+            and "serve" in completed.stderr
+        ), completed
     assert run("--help").returncode == 0
     assert run().returncode == 2
 
@@ -97,7 +101,7 @@ def test_search_measures_recall_and_finds_the_ef_for_a_target(loaded, vectors):
 
 def test_bench_and_admin_support_manhattan_distance(run, server, vectors, tmp_path):
     truth = tmp_path / "truth.ivecs"
-    done = run(
+    completed = run(
         "bench",
         "groundtruth",
         "--base",
@@ -112,7 +116,7 @@ def test_bench_and_admin_support_manhattan_distance(run, server, vectors, tmp_pa
         truth,
         "--quiet",
     )
-    assert done.returncode == 0, done.stderr
+    assert completed.returncode == 0, completed.stderr
     server.bench(
         "ingest",
         "--create",
@@ -164,7 +168,7 @@ def test_search_supports_open_loop_load(loaded, vectors):
 
 def test_search_counts_errors_by_code_and_fails(loaded, vectors):
     server, _, _ = loaded
-    done = server.client(
+    completed = server.client(
         "bench",
         "search",
         "--collection",
@@ -174,15 +178,15 @@ def test_search_counts_errors_by_code_and_fails(loaded, vectors):
         "--quiet",
         check=False,
     )
-    assert done.returncode == 1
-    errors = json.loads(done.stdout)["runs"][0]["errors"]
+    assert completed.returncode == 1
+    errors = json.loads(completed.stdout)["runs"][0]["errors"]
     assert errors["COLLECTION_NOT_FOUND"]["count"] == 100
-    assert "nowhere" in done.stderr
+    assert "nowhere" in completed.stderr
 
 
 def test_ingest_reports_server_errors(loaded, vectors, tmp_path):
     server, _, _ = loaded
-    done = server.client(
+    completed = server.client(
         "bench",
         "ingest",
         "--create",
@@ -193,15 +197,15 @@ def test_ingest_reports_server_errors(loaded, vectors, tmp_path):
         "--quiet",
         check=False,
     )
-    assert done.returncode == 1 and "small" in done.stderr and "exist" in done.stderr
+    assert completed.returncode == 1 and "small" in completed.stderr and "exist" in completed.stderr
     wrong = tmp_path / "wrong.fvecs"
     wrong.write_bytes(bytes([1, 0, 0, 0]) + bytes(4))
-    done = server.client(
+    completed = server.client(
         "bench", "ingest", "--collection", "small", "--input", wrong, "--quiet", check=False
     )
-    assert done.returncode == 1
-    assert json.loads(done.stdout)["batches"]["errors"]["INVALID_ARGUMENT"]["count"] == 1
-    assert "dimension" in done.stderr
+    assert completed.returncode == 1
+    assert json.loads(completed.stdout)["batches"]["errors"]["INVALID_ARGUMENT"]["count"] == 1
+    assert "dimension" in completed.stderr
 
 
 @pytest.mark.parametrize(
@@ -215,9 +219,9 @@ def test_ingest_reports_server_errors(loaded, vectors, tmp_path):
 def test_malformed_input_files_are_rejected_before_sending(run, tmp_path, content, message):
     path = tmp_path / "bad.fvecs"
     path.write_bytes(content)
-    done = run("bench", "ingest", "--input", path)
-    assert done.returncode == 2
-    assert str(path) in done.stderr and re.search(message, done.stderr)
+    completed = run("bench", "ingest", "--input", path)
+    assert completed.returncode == 2
+    assert str(path) in completed.stderr and re.search(message, completed.stderr)
 
 
 def test_rpc_measures_an_empty_call(loaded):
@@ -287,8 +291,8 @@ def test_invalid_admin_commands_are_rejected(loaded):
         (["drain"], "--node"),
         (["bogus"], "unknown command 'bogus'; available commands: status"),
     ]:
-        done = server.client("admin", *arguments, check=False)
-        assert done.returncode == 2 and message in done.stderr, done
+        completed = server.client("admin", *arguments, check=False)
+        assert completed.returncode == 2 and message in completed.stderr, completed
 
 
 def test_interrupted_drain_continues_in_the_background(server):
@@ -313,8 +317,8 @@ def test_interrupted_drain_continues_in_the_background(server):
 
 
 def test_admin_reports_an_unreachable_server(run):
-    done = run("admin", "status", "--server", "127.0.0.1:1", "--timeout", "0.5")
-    assert done.returncode == 1 and "127.0.0.1:1" in done.stderr
+    completed = run("admin", "status", "--server", "127.0.0.1:1", "--timeout", "0.5")
+    assert completed.returncode == 1 and "127.0.0.1:1" in completed.stderr
 
 
 def test_version_describes_the_build(run):
@@ -325,8 +329,8 @@ def test_version_describes_the_build(run):
 
 
 def test_version_reports_the_kernels_in_use(run):
-    done = run("version", "--json", env={"VECTRON_ISA": "scalar"})
-    assert json.loads(done.stdout)["vector_instructions"] == "scalar"
+    completed = run("version", "--json", env={"VECTRON_ISA": "scalar"})
+    assert json.loads(completed.stdout)["vector_instructions"] == "scalar"
 
 
 def test_verify_detects_missing_changed_and_unexpected_points(server, vectors, tmp_path):
@@ -354,9 +358,9 @@ def test_verify_detects_missing_changed_and_unexpected_points(server, vectors, t
     assert (
         server.http("PUT", points, {"points": [{"id": 18, "vector": vectors.rows[18]}]})[0] == 200
     )
-    done = server.client("bench", *verify, check=False)
-    assert done.returncode == 4
-    found = json.loads(done.stdout)
+    completed = server.client("bench", *verify, check=False)
+    assert completed.returncode == 4
+    found = json.loads(completed.stdout)
     assert (found["ok"], found["never_sent"], found["missing"], found["wrong_payload"]) == (
         False,
         1,

@@ -37,7 +37,7 @@ def texmex_set(vectors, binary, tmp_path_factory):
 
 
 def test_demo_prints_its_table_and_writes_its_report(binary, texmex_set, tmp_path, make_server):
-    done = subprocess.run(
+    completed = subprocess.run(
         [
             ROOT / "scripts" / "demo",
             "--binary",
@@ -52,32 +52,32 @@ def test_demo_prints_its_table_and_writes_its_report(binary, texmex_set, tmp_pat
         timeout=300,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert completed.returncode == 0, completed.stdout + completed.stderr
     for line in (
         "6,000 x 32",
         "recall@10",
         "kill -9 to first correct search",
         "identical for 100 exact searches",
     ):
-        assert line in done.stdout, done.stdout
+        assert line in completed.stdout, completed.stdout
     report = (tmp_path / "out" / "report.html").read_text()
     assert report.count("data:image/png;base64,") == 60 * 11
     assert "http://" not in report and "https://" not in report
     kept = tmp_path / "out" / "demo-data"
-    assert done.stdout.endswith(f" serve --data-dir {kept}\n")
+    assert completed.stdout.endswith(f" serve --data-dir {kept}\n")
     _, body = make_server(data_dir=kept).start().http("GET", "/collections/demo")
     assert body["result"]["points_count"] == 6000
 
 
 def test_demo_reports_a_missing_data_file(binary, tmp_path):
-    done = subprocess.run(
+    completed = subprocess.run(
         [ROOT / "scripts" / "demo", "--binary", binary, "--data", tmp_path],
         capture_output=True,
         text=True,
         timeout=60,
         check=False,
     )
-    assert done.returncode == 1 and "no base.bvecs" in done.stdout
+    assert completed.returncode == 1 and "no base.bvecs" in completed.stdout
 
 
 def test_standalone_measures_and_survives_kills(binary, texmex_set, tmp_path):
@@ -89,7 +89,7 @@ def test_standalone_measures_and_survives_kills(binary, texmex_set, tmp_path):
             capture_output=True,
         )
     out = tmp_path / "standalone.json"
-    done = subprocess.run(
+    completed = subprocess.run(
         [
             ROOT / "bench" / "standalone.sh",
             texmex_set,
@@ -106,9 +106,9 @@ def test_standalone_measures_and_survives_kills(binary, texmex_set, tmp_path):
         timeout=400,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
+    assert completed.returncode == 0, completed.stdout + completed.stderr
     result = json.loads(out.read_text())
     assert result["search"]["recall"] >= 0.95
     assert result["kills"]["count"] == 2
     assert all(outcome["ok"] for outcome in result["kills"]["outcomes"])
-    assert "MISSED" in done.stdout or "met" in done.stdout
+    assert "MISSED" in completed.stdout or "met" in completed.stdout

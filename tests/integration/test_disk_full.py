@@ -25,9 +25,9 @@ def small_disk(tmp_path):
     mount = ["mount", "-t", "tmpfs", "-o", "size=256m", "vectron-test", str(directory)]
     if shutil.which("mount") is None:
         pytest.skip("mount is not installed")
-    done = subprocess.run(mount, capture_output=True, text=True, check=False)
-    if done.returncode != 0:
-        pytest.skip(f"cannot mount a tmpfs (needs root): {done.stderr}")
+    completed = subprocess.run(mount, capture_output=True, text=True, check=False)
+    if completed.returncode != 0:
+        pytest.skip(f"cannot mount a tmpfs (needs root): {completed.stderr}")
     yield directory
     subprocess.run(["umount", "--lazy", str(directory)], check=True)
 

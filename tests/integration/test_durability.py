@@ -115,7 +115,7 @@ def test_write_retried_across_a_restart_is_applied_once(server, vectors, tmp_pat
 
     crasher = threading.Thread(target=crash)
     crasher.start()
-    done = ingest(
+    completed = ingest(
         server,
         vectors,
         log,
@@ -130,8 +130,8 @@ def test_write_retried_across_a_restart_is_applied_once(server, vectors, tmp_pat
         check=False,
     )
     crasher.join()
-    result = json.loads(done.stdout)
-    assert done.returncode == 0, done.stderr
+    result = json.loads(completed.stdout)
+    assert completed.returncode == 0, completed.stderr
     assert result["acked_points"] == len(vectors.rows) and result["retries"] > 0
     assert verify(server, vectors, log)["points"] == len(vectors.rows)
 

@@ -81,7 +81,7 @@ def test_a_rest_request_over_the_limit_gets_413(make_server):
 
 def test_a_grpc_request_over_the_limit_is_rejected(make_server, vectors):
     server = make_server("--request-bytes-max", "64KiB").start()
-    done = server.client(
+    completed = server.client(
         "bench",
         "ingest",
         "--create",
@@ -94,8 +94,8 @@ def test_a_grpc_request_over_the_limit_is_rejected(make_server, vectors):
         "--quiet",
         check=False,
     )
-    assert done.returncode == 1
-    errors = json.loads(done.stdout)["batches"]["errors"]
+    assert completed.returncode == 1
+    errors = json.loads(completed.stdout)["batches"]["errors"]
     assert list(errors) == ["REQUEST_TOO_LARGE"], errors
     assert "65536" in errors["REQUEST_TOO_LARGE"]["first_message"]
     # A smaller request succeeds.
@@ -179,9 +179,9 @@ def test_garbage_gets_a_response_or_a_disconnect(shared_server, garbage):
 
 def test_grpc_connection_limit_is_enforced_and_slots_are_freed(make_server):
     server = make_server("--connections-max", "4").start()
-    done = server.client("bench", "rpc", "--clients", 8, "--count", 100, check=False)
-    assert done.returncode == 1
-    errors = json.loads(done.stdout)["errors"]
+    completed = server.client("bench", "rpc", "--clients", 8, "--count", 100, check=False)
+    assert completed.returncode == 1
+    errors = json.loads(completed.stdout)["errors"]
     assert list(errors) == ["TOO_MANY_CONNECTIONS"], errors
     assert errors["TOO_MANY_CONNECTIONS"]["first_message"] == "too many connections, the limit is 4"
     # Those clients have disconnected, so their slots are free again.

@@ -32,8 +32,8 @@ def wait_for_raft_policy(pid, policy):
 
 def may_use_sched_fifo():
     probe = "import os; os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))"
-    done = subprocess.run([sys.executable, "-c", probe], capture_output=True, check=False)
-    return done.returncode == 0
+    completed = subprocess.run([sys.executable, "-c", probe], capture_output=True, check=False)
+    return completed.returncode == 0
 
 
 def test_no_thread_is_realtime_by_default(server):

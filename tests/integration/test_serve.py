@@ -114,10 +114,10 @@ def test_second_signal_exits_immediately(make_server):
 def test_both_interfaces_drain_within_one_deadline(make_server):
     server = make_server("--drain-seconds", "2").start()
     with (
-        socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as half,
+        socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as partial,
         endless_stream(server),
     ):
-        begin_request(half)
+        begin_request(partial)
         start = time.monotonic()
         server.process.send_signal(signal.SIGTERM)
         assert server.wait_exit(20) == 0
@@ -128,12 +128,12 @@ def test_both_interfaces_drain_within_one_deadline(make_server):
     "half",
     [b"GET / HT", b"PUT /collections/x HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{", None],
 )
-def test_incomplete_rest_request_does_not_delay_shutdown(server, half):
+def test_incomplete_rest_request_does_not_delay_shutdown(server, partial):
     with socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as sock:
-        if half is None:
+        if partial is None:
             begin_request(sock)
         else:
-            sock.sendall(half)
+            sock.sendall(partial)
         time.sleep(0.1)
         start = time.monotonic()
         server.stop()
@@ -220,20 +220,20 @@ def test_unrelated_directory_is_left_untouched(make_server, tmp_path):
     ],
 )
 def test_invalid_flags_are_named_in_the_error(run, tmp_path, args, flag):
-    done = run("serve", "--data-dir", tmp_path / "data", *args)
-    assert done.returncode == 2
-    assert flag in done.stderr
+    completed = run("serve", "--data-dir", tmp_path / "data", *args)
+    assert completed.returncode == 2
+    assert flag in completed.stderr
     assert not (tmp_path / "data").exists()
 
 
 def test_settings_come_from_the_config_file_and_the_environment(run, make_server, tmp_path):
     config = tmp_path / "vectron.yaml"
     config.write_text("batch-queries-max: 7\nconnections-max: many\n")
-    done = run("serve", "--config", config, "--data-dir", tmp_path / "data")
-    assert done.returncode == 2 and f"{config}: connections-max" in done.stderr
+    completed = run("serve", "--config", config, "--data-dir", tmp_path / "data")
+    assert completed.returncode == 2 and f"{config}: connections-max" in completed.stderr
     config.write_text("batch-queries-maximum: 7\n")
-    done = run("serve", "--config", config, "--data-dir", tmp_path / "data")
-    assert done.returncode == 2 and "'batch-queries-maximum'" in done.stderr
+    completed = run("serve", "--config", config, "--data-dir", tmp_path / "data")
+    assert completed.returncode == 2 and "'batch-queries-maximum'" in completed.stderr
     config.write_text("batch-queries-max: 7\nconnections-max: 100\n")
     server = make_server("--config", str(config), env={"VECTRON_BATCH_QUERIES_MAX": "9"}).start()
     create(server, "c", 2)

@@ -26,11 +26,11 @@ Endpoint = collections.namedtuple("Endpoint", "url api_key tls")
 
 def run(*command):
     """The command's standard output; fails with all its output."""
-    done = subprocess.run(
+    completed = subprocess.run(
         list(map(str, command)), capture_output=True, text=True, check=False, timeout=3 * TIMEOUT_S
     )
-    assert done.returncode == 0, f"{command}\n{done.stdout}{done.stderr}"
-    return done.stdout
+    assert completed.returncode == 0, f"{command}\n{completed.stdout}{completed.stderr}"
+    return completed.stdout
 
 
 def wait_for(what, condition):
@@ -205,7 +205,7 @@ class Load:
         return set(expected) - found
 
     @contextlib.contextmanager
-    def undisturbed(self, operation):
+    def expect_no_errors(self, operation):
         """Fails if a request fails, or an acknowledged write is lost, during the block."""
         begin, first = time.monotonic(), len(self.latencies_s)
         yield

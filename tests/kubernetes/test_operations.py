@@ -98,32 +98,32 @@ def test_planned_operations(release, load):
         }
         return all(nodes[f"{workers}-{ordinal}"]["node_id"] in hosts for ordinal in ordinals)
 
-    with load.undisturbed("delete a pod"):
+    with load.expect_no_errors("delete a pod"):
         release.replace_pod(f"{workers}-1")
 
-    with load.undisturbed("rolling restart"):
+    with load.expect_no_errors("rolling restart"):
         workloads = release.kubectl("get", "statefulsets,deployments", "--output=name").split()
         release.kubectl("rollout", "restart", *workloads)
         for workload in workloads:
             release.kubectl("rollout", "status", workload)
 
-    with load.undisturbed("scale from 3 to 5"):
+    with load.expect_no_errors("scale from 3 to 5"):
         names = ["vectron-api-key", "vectron-tls", "vectron-node-tls"]
         generated = [release.get("secret", name)["data"] for name in names]
         release.upgrade({replicas: 5, "gateway.replicas": 3})
         assert [release.get("secret", name)["data"] for name in names] == generated
         wait_for("rebalancing", lambda: have_replicas(3, 4))
 
-    with load.undisturbed("scale from 5 to 3"):
+    with load.expect_no_errors("scale from 5 to 3"):
         release.upgrade({replicas: 3, "gateway.replicas": 2})
         assert release.nodes().keys() == pods.keys()
 
-    with load.undisturbed("refuse to scale below the replication factor"):
+    with load.expect_no_errors("refuse to scale below the replication factor"):
         with pytest.raises(AssertionError, match="only 2 would remain"):
             release.upgrade({replicas: 2})
         assert release.get("statefulset", workers)["spec"]["replicas"] == 3
 
-    with load.undisturbed("replace every volume"):
+    with load.expect_no_errors("replace every volume"):
         for pod in pods:
             release.kubectl("delete", "pvc", f"data-{pod}", "--wait=false")
             release.replace_pod(pod)
@@ -132,7 +132,7 @@ def test_planned_operations(release, load):
         assert all(replaced[pod]["node_id"] != node["node_id"] for pod, node in pods.items())
         release.admin("verify")
 
-    with load.undisturbed("scale up onto a decommissioned volume"):
+    with load.expect_no_errors("scale up onto a decommissioned volume"):
         release.upgrade({replicas: 4})
         wait_for("rebalancing", lambda: have_replicas(3))
 
@@ -217,13 +217,13 @@ def test_drill(bucket, tmp_path):
 
     with installed("drill-original", values, {"s3": keys}) as release:
         with loaded(release) as load:
-            with load.undisturbed("backup"):
+            with load.expect_no_errors("backup"):
                 wait_for("writes", lambda: len(load.acknowledged) > 100)
                 before_backup = set(load.acknowledged)
                 backup(release, "create", "under-load")
-            with load.undisturbed("rotate the CA"):
+            with load.expect_no_errors("rotate the CA"):
                 rotate_ca(release, load.endpoint, tmp_path)
-            with load.undisturbed("reconnect with the new CA"):
+            with load.expect_no_errors("reconnect with the new CA"):
                 release.replace_pod("vectron-1")
         backup(release, "create", "final")
         with release.endpoint() as endpoint:

@@ -9,10 +9,10 @@ import pytest
 from tls_support import (
     NODE_NAME,
     create_collection,
+    expect_no_errors,
     issue,
     reloading,
     rotate_ca,
-    undisturbed,
     wait_until,
 )
 
@@ -40,8 +40,8 @@ def test_cert_command_creates_extends_and_renews(run, tmp_path):
         (["db3", "--san=a,DNS:b"], "not a DNS name"),
         (["ca", "--renew"], "reserved"),
     ]:
-        done = cert(*args)
-        assert done.returncode == 2 and error in done.stderr, done.stderr
+        completed = cert(*args)
+        assert completed.returncode == 2 and error in completed.stderr, completed.stderr
     assert contents() == first
 
     assert cert("db3").returncode == cert("db1", "--renew").returncode == 0
@@ -68,8 +68,12 @@ def test_unusable_node_certificate_prevents_startup(run, files, foreign, tmp_pat
         ("lacks the DNS name", issue(files, tmp_path / "client", "DNS:app.example")),
     ]:
         flags = ["--data-dir", tmp_path / "data", "--node-cert", cert, "--node-key", key]
-        done = run("serve", *flags, env=files.environment())
-        assert done.returncode == 2 and str(cert) in done.stderr and error in done.stderr
+        completed = run("serve", *flags, env=files.environment())
+        assert (
+            completed.returncode == 2
+            and str(cert) in completed.stderr
+            and error in completed.stderr
+        )
 
 
 def test_expired_client_certificate_can_be_replaced(make_server, files, tmp_path):
@@ -92,7 +96,7 @@ def test_rotation_under_load_fails_no_request(binary, start_cluster, tmp_path):
     cluster, files = start_cluster("cluster", 3)
     nodes = cluster.nodes
     create_collection(nodes[0], shard_number=3, replication_factor=3)
-    with undisturbed(nodes[:2]):
+    with expect_no_errors(nodes[:2]):
         files.cert.write_text(files.cert.read_text()[:300])
         wait_until("the failure", lambda: all(gauge(n, "reload_failed", "node") for n in nodes))
         with reloading(nodes, "node", "client"):

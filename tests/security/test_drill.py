@@ -1,7 +1,7 @@
 """A secured cluster is backed up under load, rotates its CA, is destroyed, and is restored."""
 
 import pytest
-from tls_support import POINTS, call, create_collection, point, rotate_ca, undisturbed
+from tls_support import POINTS, call, create_collection, expect_no_errors, point, rotate_ca
 
 from vectron_tools import local_minio
 from vectron_tools.credentials import Credentials
@@ -28,8 +28,8 @@ def all_points(server):
 
 def test_drill(binary, run, start_cluster, target_url, tmp_path):
     def backup(node, *args):
-        done = run("backup", *args, "--url", node.http_url, env=node.env, timeout_s=120)
-        assert done.returncode == 0, done.stdout + done.stderr
+        completed = run("backup", *args, "--url", node.http_url, env=node.env, timeout_s=120)
+        assert completed.returncode == 0, completed.stdout + completed.stderr
 
     target = f"--backup-target=default={target_url}"
     cluster, files = start_cluster("original", 3, target, env=local_minio.CREDENTIALS)
@@ -37,7 +37,7 @@ def test_drill(binary, run, start_cluster, target_url, tmp_path):
     create_collection(nodes[0], shard_number=3, replication_factor=3)
     call(nodes[0], "PUT", POINTS, {"points": [point(i) for i in range(INITIAL_COUNT)]})
 
-    with undisturbed(nodes, first_id=INITIAL_COUNT) as acknowledged:
+    with expect_no_errors(nodes, first_id=INITIAL_COUNT) as acknowledged:
         before_backup = {*range(INITIAL_COUNT), *acknowledged}
         backup(nodes[0], "create", "under-load")
         rotate_ca(nodes, files, Credentials(binary, tmp_path / "next"))

@@ -8,7 +8,7 @@ import ssl
 import grpc
 import hpack
 import pytest
-from tls_support import NODE_NAME, POINTS, issue, undisturbed
+from tls_support import NODE_NAME, POINTS, expect_no_errors, issue
 
 PORTS = ["http", "grpc", "internal"]
 HEALTH = "/grpc.health.v1.Health/Check"
@@ -17,7 +17,7 @@ SETTINGS, GOAWAY = 4, 7
 
 @pytest.fixture(autouse=True)
 def other_clients(tls_server):
-    with undisturbed([tls_server]):
+    with expect_no_errors([tls_server]):
         yield
 
 
@@ -104,8 +104,8 @@ def test_commands_speak_tls(tls_server, files, foreign, run, vectors):
         (["--ca-cert", foreign.ca_cert, "--timeout=0.3"], "not signed by --ca-cert"),
         (["--ca-cert", files.ca_cert, "--tls-server-name=x", "--timeout=0.3"], "lacks this name"),
     ]:
-        done = run(*status, *flags)
-        assert done.returncode != 0 and error in done.stderr, done.stderr
+        completed = run(*status, *flags)
+        assert completed.returncode != 0 and error in completed.stderr, completed.stderr
     tls_server.client("bench", "ingest", "--create", "--input", vectors.queries)
 
 

@@ -74,7 +74,7 @@ def point(number):
 
 
 @contextlib.contextmanager
-def undisturbed(servers, first_id=0):
+def expect_no_errors(servers, first_id=0):
     """Writes points and reads them back, each request on a new connection. Any failure raises.
 
     Yields the ids that have been acknowledged so far.

@@ -35,16 +35,16 @@ COST_SECONDS = 2
 
 def run_tool(*command, timeout_s=7200):
     """Runs a command and returns its JSON output."""
-    done = subprocess.run(
+    completed = subprocess.run(
         [str(part) for part in command],
         stdout=subprocess.PIPE,
         text=True,
         timeout=timeout_s,
         check=False,
     )
-    if done.returncode != 0:
-        raise BenchFailed(f"{' '.join(map(str, command))} exited with {done.returncode}")
-    return json.loads(done.stdout)
+    if completed.returncode != 0:
+        raise BenchFailed(f"{' '.join(map(str, command))} exited with {completed.returncode}")
+    return json.loads(completed.stdout)
 
 
 class InProcess:
@@ -451,7 +451,7 @@ class Bench:
                 timer = threading.Timer(rng.uniform(0.0, seconds), server.kill9)
                 begin = time.monotonic()
                 timer.start()
-                done = server.client(
+                completed = server.client(
                     "bench",
                     "ingest",
                     "--collection",
@@ -475,7 +475,7 @@ class Bench:
                 )
                 elapsed = time.monotonic() - begin
                 timer.join()
-                interrupted = done.returncode != 0
+                interrupted = completed.returncode != 0
                 # Adapt the delay so that the next kill is likely to interrupt the ingestion.
                 seconds = max(seconds, 0.9 * elapsed) if interrupted else 0.9 * elapsed
                 server.kill9()

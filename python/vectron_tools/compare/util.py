@@ -57,14 +57,16 @@ def run(program, *arguments, stdin="", timeout_s=120):
     """Returns a command's standard output. Raises CompareError with its output if it fails."""
     command = [find_program(program), *map(str, arguments)]
     try:
-        done = subprocess.run(
+        completed = subprocess.run(
             command, input=stdin, capture_output=True, text=True, timeout=timeout_s
         )
     except subprocess.TimeoutExpired:
         raise CompareError(f"{program} timed out after {timeout_s} s") from None
-    if done.returncode != 0:
-        raise CompareError(f"{program} failed: {(done.stderr or done.stdout).strip()[-2000:]}")
-    return done.stdout
+    if completed.returncode != 0:
+        raise CompareError(
+            f"{program} failed: {(completed.stderr or completed.stdout).strip()[-2000:]}"
+        )
+    return completed.stdout
 
 
 def wait_for(what, condition, timeout_s=180, interval_s=0.1):

@@ -13,7 +13,7 @@ from vectron_tools.data import export, qdrant
 from vectron_tools.data.client import Endpoint, GrpcClient, RestClient, Retrier
 from vectron_tools.data.collection import Collection, without_nulls
 from vectron_tools.data.columns import ColumnMapping
-from vectron_tools.data.errors import TransferError, say
+from vectron_tools.data.errors import TransferError, print_status
 from vectron_tools.data.loader import Loader, LoadOptions
 from vectron_tools.data.source import METRICS, FileSource
 
@@ -277,9 +277,9 @@ def run(argv=None):
         with contextlib.closing(GrpcClient(_grpc_address(args), endpoint, retrier)) as grpc:
             args.run(args, lambda name: Collection(rest, grpc, name))
     except (TransferError, OSError, msgspec.MsgspecError) as error:
-        say(f"vectron-data: {error}")
+        print_status(f"vectron-data: {error}")
         return 1
     except KeyboardInterrupt:
-        say("vectron-data: interrupted. Repeat the command to resume.")
+        print_status("vectron-data: interrupted. Repeat the command to resume.")
         return 130
     return 0

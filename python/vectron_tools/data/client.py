@@ -17,7 +17,7 @@ from google.rpc import error_details_pb2
 from grpc_reflection.v1alpha import reflection_pb2
 from grpc_status import rpc_status
 
-from vectron_tools.data.errors import RequestFailed, TransferError, say
+from vectron_tools.data.errors import RequestFailed, TransferError, print_status
 
 TIMEOUT_S = 60
 _SERVICE = "vectron.v1.Vectron"
@@ -56,7 +56,7 @@ class Retrier:
                 if not error.transient or elapsed_s >= self._window_s:
                     raise
                 if elapsed_s > 5 and not reported:
-                    say(f"retrying for up to {self._window_s:g} s: {error}")
+                    print_status(f"retrying for up to {self._window_s:g} s: {error}")
                     reported = True
                 delay_s = max(error.retry_after_s, backoff_s * random.uniform(0.5, 1))
                 if self._cancelled.wait(min(delay_s, self._window_s - elapsed_s)):

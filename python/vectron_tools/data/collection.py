@@ -11,7 +11,7 @@ import msgspec
 from google.protobuf import json_format
 
 from vectron_tools.data.client import collection_path
-from vectron_tools.data.errors import RequestFailed, TransferError, say
+from vectron_tools.data.errors import RequestFailed, TransferError, print_status
 from vectron_tools.data.points import Multi, Point, Sparse
 
 _ID_SET_PAGE_SIZE = 10_000
@@ -147,7 +147,9 @@ class Collection:
             except RequestFailed as error:
                 if error.reason not in ("UNSUPPORTED", "INVALID_ARGUMENT"):
                     raise
-                say(f"warning: {self.name}: the strict mode limit {key} was not copied: {error}")
+                print_status(
+                    f"warning: {self.name}: the strict mode limit {key} was not copied: {error}"
+                )
 
     def add_alias(self, alias):
         """Creates the alias, unless it already routes requests to another collection."""
@@ -157,7 +159,7 @@ class Collection:
             action = {"create_alias": {"collection_name": self.name, "alias_name": alias}}
             self._rest.call("POST", "/collections/aliases", {"actions": [action]})
         elif owner != self.name:
-            say(f"warning: the alias {alias} was not copied, because it refers to {owner}")
+            print_status(f"warning: the alias {alias} was not copied, because it refers to {owner}")
 
     def count(self):
         return self._grpc.call("Count", collection=self.name).count

@@ -19,7 +19,7 @@ class RequestFailed(TransferError):
         self.retry_after_s = retry_after_s
 
 
-def say(text):
+def print_status(text):
     """Prints a line to stderr without disturbing a progress bar."""
     tqdm.write(text, file=sys.stderr)
 

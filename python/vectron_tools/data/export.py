@@ -12,7 +12,7 @@ import msgspec
 from vectron_tools.data import checkpoint, jsonl, npy, parquet, points, verify
 from vectron_tools.data.collection import Settings
 from vectron_tools.data.columns import ColumnMapping
-from vectron_tools.data.errors import TransferError, progress, say
+from vectron_tools.data.errors import TransferError, print_status, progress
 from vectron_tools.data.source import Source, file_batches, open_file
 
 MANIFEST = "manifest.json"
@@ -103,7 +103,7 @@ class Exporter:
         if saved and not saved.complete:
             if (saved.collection_id, saved.format) != (collection_id, file_format):
                 raise TransferError(f"{directory} has an export of another collection or format")
-            say(f"resuming {collection.name} after {len(saved.parts)} parts")
+            print_status(f"resuming {collection.name} after {len(saved.parts)} parts")
         elif any(path.name != f"{MANIFEST}.tmp" for path in directory.iterdir()):
             raise TransferError(f"{directory} is not empty")
         self._manifest = saved or Manifest(1, file_format, collection_id, collection.settings())

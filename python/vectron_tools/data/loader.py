@@ -9,7 +9,7 @@ import time
 import msgspec
 
 from vectron_tools.data import checkpoint, verify
-from vectron_tools.data.errors import RequestFailed, TransferError, progress, say
+from vectron_tools.data.errors import RequestFailed, TransferError, print_status, progress
 from vectron_tools.data.points import BadRow, Point
 
 _CHECKPOINT_INTERVAL_S = 1
@@ -80,7 +80,9 @@ class Loader:
             state.finished = True
             self._save()
         if state.skipped_count:
-            say(f"warning: {state.skipped_count} rows were skipped. See {self._skip_log.path}.")
+            print_status(
+                f"warning: {state.skipped_count} rows were skipped. See {self._skip_log.path}."
+            )
         return {
             "collection": collection.name,
             "written": state.written_count,
@@ -101,7 +103,7 @@ class Loader:
         same_collection = saved and collection_id and saved.collection_id == collection_id
         if saved and not options.restart:
             if same_source and same_collection:
-                say(f"resuming {name} after row {saved.position}")
+                print_status(f"resuming {name} after row {saved.position}")
                 return saved
             if saved.collection_id is not None:
                 raise TransferError(

@@ -10,7 +10,7 @@ from vectron_tools.data.collection import (
     payload_indexes,
     without_nulls,
 )
-from vectron_tools.data.errors import TransferError, say
+from vectron_tools.data.errors import TransferError, print_status
 from vectron_tools.data.source import METRICS, Batch, Source
 
 # Qdrant does not limit the size of a response, so pages are small.
@@ -120,7 +120,7 @@ class QdrantSource(Source):
             )
 
         def warn(text):
-            say(f"warning: {self._name}: {text}")
+            print_status(f"warning: {self._name}: {text}")
 
         dense = params.get("vectors") or {}
         if isinstance(dense.get("size"), int):

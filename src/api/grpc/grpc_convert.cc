@@ -417,7 +417,7 @@ StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request) {
       ids = &request.remove();
       break;
     case Request::kRenameFrom:
-      change.kind = ChangeIdSet::Kind::kTake;
+      change.kind = ChangeIdSet::Kind::kRename;
       change.source = request.rename_from();
       return change;
     case Request::kDrop:

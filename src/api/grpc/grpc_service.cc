@@ -515,9 +515,9 @@ class GrpcService final : public ClientService {
 
   // Returns a callback that applies `projection` and passes the report to `on_success`, or finishes
   // the call with the error.
-  template <typename Report, typename CallType, typename Then>
+  template <typename Report, typename CallType, typename OnSuccess>
   static Callback<Report> WithProjection(CallType* call, const PayloadProjection& projection,
-                                         Then on_success) {
+                                         OnSuccess on_success) {
     return [call, projection, on_success = std::move(on_success)](StatusOr<Report> report) mutable {
       if (!report.ok()) return FinishWithError(call, report.status());
       const Status status = Project(projection, &*report);

@@ -62,7 +62,7 @@ std::string EnumText(const EnumValueDescriptor& value) {
   return text;
 }
 
-bool MeansUnset(const EnumValueDescriptor& value) {
+bool IsUnsetValue(const EnumValueDescriptor& value) {
   return value.name().find("Unknown") != std::string::npos ||
          (value.name() == "Default" && value.type()->name() == "Datatype");
 }
@@ -102,7 +102,7 @@ Status WriteField(const Message& message, const FieldDescriptor& field, JsonWrit
       const EnumValueDescriptor* const value =
           field.enum_type()->FindValueByNumber(reflection.GetEnumValue(message, &field));
       if (value == nullptr) return InvalidArgument(fmt::format("unknown {}", field.name()));
-      MeansUnset(*value) ? json->Null() : json->Value(std::string_view(EnumText(*value)));
+      IsUnsetValue(*value) ? json->Null() : json->Value(std::string_view(EnumText(*value)));
       break;
     }
     case FieldDescriptor::CPPTYPE_STRING:

@@ -45,8 +45,9 @@ void SubmitClusterChange(const RestContext& context, const CallPtr& call,
                          cluster::ClusterChange change) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  call->session()->ChangeCluster(std::move(change), options.deadline,
-                                 Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
+  call->session()->ChangeCluster(
+      std::move(change), options.deadline,
+      OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 
 void GetClusterStatus(const RestContext& context, const CallPtr& call) {
@@ -54,7 +55,7 @@ void GetClusterStatus(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
   call->session()->ClusterStatus(
       options.deadline,
-      Then<cluster::ClusterStatus>(call, [call](const cluster::ClusterStatus& status) {
+      OnSuccess<cluster::ClusterStatus>(call, [call](const cluster::ClusterStatus& status) {
         call->SendOk(WriteClusterStatus(status, call->session()->node()));
       }));
 }

@@ -70,8 +70,9 @@ void ChangeAliases(const RestContext& context, const CallPtr& call) {
                          ParseActions(call->request().body));
   cluster::ClusterChange change = actions;
   if (HasFlag(*call, "force")) change = cluster::ForceChangeAliases{actions.changes};
-  call->session()->ChangeCluster(std::move(change), options.deadline,
-                                 Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
+  call->session()->ChangeCluster(
+      std::move(change), options.deadline,
+      OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 
 // Lists the aliases of `collection`, or of all collections if it is empty.
@@ -90,7 +91,8 @@ void List(const RestContext& context, const CallPtr& call, const std::string& co
     json.End(']').End('}');
     call->SendOk(std::move(out));
   };
-  gateway::ListAliases(call->session(), collection, options.deadline, Then<Entries>(call, respond));
+  gateway::ListAliases(call->session(), collection, options.deadline,
+                       OnSuccess<Entries>(call, respond));
 }
 
 }  // namespace

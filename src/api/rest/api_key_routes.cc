@@ -105,7 +105,7 @@ void PutApiKey(const RestContext& context, const CallPtr& call) {
     call->SendOk(std::move(out));
   };
   gateway::IssueApiKey(call->session(), std::move(request), context.clock->WallTimeMs(),
-                       options.deadline, Then<gateway::IssuedApiKey>(call, respond));
+                       options.deadline, OnSuccess<gateway::IssuedApiKey>(call, respond));
 }
 
 void GetApiKeys(const RestContext& context, const CallPtr& call) {
@@ -119,14 +119,15 @@ void GetApiKeys(const RestContext& context, const CallPtr& call) {
     json.End(']').End('}');
     call->SendOk(std::move(out));
   };
-  call->session()->ListApiKeys(options.deadline, Then<std::vector<ApiKey>>(call, respond));
+  call->session()->ListApiKeys(options.deadline, OnSuccess<std::vector<ApiKey>>(call, respond));
 }
 
 void DeleteApiKey(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
-  call->session()->ChangeCluster(cluster::RevokeApiKey{call->param(0)}, options.deadline,
-                                 Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
+  call->session()->ChangeCluster(
+      cluster::RevokeApiKey{call->param(0)}, options.deadline,
+      OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 
 }  // namespace

@@ -63,7 +63,7 @@ void RunBackupJob(const CallPtr& call, bool wait, const JobStarter& start,
                   std::function<void(const backup::JobInfo&)> respond) {
   Callback<backup::JobInfo> done;
   if (wait) {
-    done = Then<backup::JobInfo>(call, [call, respond](const backup::JobInfo& job) {
+    done = OnSuccess<backup::JobInfo>(call, [call, respond](const backup::JobInfo& job) {
       job.error.ok() ? respond(job) : call->SendError(job.error, WriteBackupJob(job));
     });
   }

@@ -92,7 +92,7 @@ void RunCatchingExceptions(const CallPtr& call, Body body) {
 // StatusOr<T> to `next` through Call::Run, off the thread that completed the request. `next` is not
 // invoked if the server has stopped.
 template <typename T, typename Next>
-Callback<T> ThenAlways(CallPtr call, Next next) {
+Callback<T> OnResult(CallPtr call, Next next) {
   return [call = std::move(call), next = std::move(next)](StatusOr<T> result) mutable {
     std::shared_ptr<MemoryCharge> memory;
     if constexpr (requires { result->memory; }) {
@@ -108,10 +108,10 @@ Callback<T> ThenAlways(CallPtr call, Next next) {
   };
 }
 
-// Like ThenAlways, but sends an error as the response and calls `next`(T) only on success.
+// Like OnResult, but sends an error as the response and calls `next`(T) only on success.
 template <typename T, typename Next>
-Callback<T> Then(CallPtr call, Next next) {
-  return ThenAlways<T>(call, [call, next = std::move(next)](StatusOr<T> result) mutable {
+Callback<T> OnSuccess(CallPtr call, Next next) {
+  return OnResult<T>(call, [call, next = std::move(next)](StatusOr<T> result) mutable {
     if (!result.ok()) return call->SendError(result.status());
     next(*std::move(result));
   });

@@ -12,20 +12,21 @@ void GetCluster(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
   call->session()->ClusterStatus(
-      options.deadline,
-      Then<cluster::ClusterStatus>(call, [&context, call](const cluster::ClusterStatus& status) {
-        call->SendOk(
-            WriteClusterInfo(status, call->session()->node(), context.clock->WallTimeMs()));
-      }));
+      options.deadline, OnSuccess<cluster::ClusterStatus>(
+                            call, [&context, call](const cluster::ClusterStatus& status) {
+                              call->SendOk(WriteClusterInfo(status, call->session()->node(),
+                                                            context.clock->WallTimeMs()));
+                            }));
 }
 
 // Qdrant's parameters select details of its engine, so only `timeout` is read.
 void GetTelemetry(const RestContext& context, const CallPtr& call) {
   call->session()->ClusterStatus(
       DeadlineOf(*call, context.default_timeout),
-      Then<cluster::ClusterStatus>(call, [&context, call](const cluster::ClusterStatus& status) {
-        call->SendOk(WriteTelemetry(status, call->session()->node(), context.started_at_ms));
-      }));
+      OnSuccess<cluster::ClusterStatus>(
+          call, [&context, call](const cluster::ClusterStatus& status) {
+            call->SendOk(WriteTelemetry(status, call->session()->node(), context.started_at_ms));
+          }));
 }
 
 void GetCollectionCluster(const RestContext& context, const CallPtr& call) {
@@ -33,7 +34,7 @@ void GetCollectionCluster(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
   ReadCollectionClusterInfo(
       call->session(), call->param(0), options.deadline,
-      Then<std::string>(call, [call](std::string info) { call->SendOk(std::move(info)); }));
+      OnSuccess<std::string>(call, [call](std::string info) { call->SendOk(std::move(info)); }));
 }
 
 }  // namespace

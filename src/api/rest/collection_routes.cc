@@ -29,7 +29,7 @@ void ListCollections(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
   call->session()->ListCollections(
       deadline,
-      Then<std::vector<cluster::CollectionInfo>>(
+      OnSuccess<std::vector<cluster::CollectionInfo>>(
           call, [call](std::vector<cluster::CollectionInfo> collections) {
             std::sort(collections.begin(), collections.end(),
                       [](const auto& a, const auto& b) { return a.config.name < b.config.name; });
@@ -48,9 +48,10 @@ void GetCollection(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
   gateway::DescribeCollection(
       call->session(), call->param(0), deadline,
-      Then<gateway::CollectionDetails>(call, [call](const gateway::CollectionDetails& details) {
-        call->SendOk(WriteCollectionInfo(details.report, details.indexed_counts));
-      }));
+      OnSuccess<gateway::CollectionDetails>(
+          call, [call](const gateway::CollectionDetails& details) {
+            call->SendOk(WriteCollectionInfo(details.report, details.indexed_counts));
+          }));
 }
 
 void CreateCollection(const RestContext& context, const CallPtr& call) {
@@ -59,7 +60,7 @@ void CreateCollection(const RestContext& context, const CallPtr& call) {
                          ParseCreateCollection(call->param(0), call->request().body));
   call->session()->CreateCollection(
       std::move(settings), deadline,
-      Then<cluster::CollectionInfo>(
+      OnSuccess<cluster::CollectionInfo>(
           call, [call](const cluster::CollectionInfo&) { call->SendOk("true"); }));
 }
 
@@ -71,14 +72,15 @@ void UpdateCollection(const RestContext& context, const CallPtr& call) {
       [patch](cluster::CollectionSettings* settings) {
         return ApplySettingsPatch(patch, settings);
       },
-      deadline, Then<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
+      deadline, OnSuccess<uint64_t>(call, [call](uint64_t) { call->SendOk("true"); }));
 }
 
 void DropCollection(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(
       call, const gateway::RequestOptions options,
       ParseCallOptions(*call, {QueryParam::kTimeout, QueryParam::kForce}, context.default_timeout));
-  auto done = Then<bool>(call, [call](bool dropped) { call->SendOk(dropped ? "true" : "false"); });
+  auto done =
+      OnSuccess<bool>(call, [call](bool dropped) { call->SendOk(dropped ? "true" : "false"); });
   if (HasFlag(*call, "force")) {
     return gateway::ForceDropCollection(call->session(), call->param(0), options.deadline,
                                         std::move(done));
@@ -88,7 +90,8 @@ void DropCollection(const RestContext& context, const CallPtr& call) {
 
 // Creating and deleting a payload index use the same response format as writes.
 Callback<uint64_t> SendCompletedCallback(const CallPtr& call) {
-  return Then<uint64_t>(call, [call](uint64_t map_version) { SendCompleted(call, map_version); });
+  return OnSuccess<uint64_t>(call,
+                             [call](uint64_t map_version) { SendCompleted(call, map_version); });
 }
 
 void CreateVectorName(const RestContext& context, const CallPtr& call) {
@@ -138,7 +141,7 @@ void CollectionExists(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, const Deadline deadline, ParseDeadline(context, call));
   call->session()->FindCollection(
       call->param(0), {.deadline = deadline},
-      ThenAlways<cluster::CollectionInfo>(
+      OnResult<cluster::CollectionInfo>(
           call, [call](const StatusOr<cluster::CollectionInfo>& found) {
             if (found.ok()) return call->SendOk(R"({"exists":true})");
             if (ReasonOf(found.status()) != Reason::kCollectionNotFound) {
@@ -153,7 +156,7 @@ void CollectionExists(const RestContext& context, const CallPtr& call) {
 void SendEmptyList(const CallPtr& call, Deadline deadline) {
   call->session()->FindCollection(
       call->param(0), {.deadline = deadline},
-      Then<cluster::CollectionInfo>(
+      OnSuccess<cluster::CollectionInfo>(
           call, [call](const cluster::CollectionInfo&) { call->SendOk("[]"); }));
 }
 

@@ -73,19 +73,19 @@ void LookUpGroups(const CallPtr& call, const gateway::RequestOptions& options,
   if (ids.empty()) return SendGroups(call, response);
   const std::string collection = lookup.collection;
   const Select select = MakeSelect(lookup.payload, lookup.vectors);
-  call->session()->Get(collection, std::move(ids), select, options,
-                       ThenAlways<gateway::RecordsReport>(
-                           call, [call, collection, response = std::move(response)](
-                                     StatusOr<gateway::RecordsReport> report) mutable {
-                             if (ReasonOf(report.status()) == Reason::kCollectionNotFound) {
-                               return call->SendError(MakeError(
-                                   Reason::kCollectionNotFound,
-                                   fmt::format("Not found: Collection {} not found", collection)));
-                             }
-                             if (!report.ok()) return call->SendError(report.status());
-                             response.looked_up = *std::move(report);
-                             SendGroups(call, response);
-                           }));
+  call->session()->Get(
+      collection, std::move(ids), select, options,
+      OnResult<gateway::RecordsReport>(call, [call, collection, response = std::move(response)](
+                                                 StatusOr<gateway::RecordsReport> report) mutable {
+        if (ReasonOf(report.status()) == Reason::kCollectionNotFound) {
+          return call->SendError(
+              MakeError(Reason::kCollectionNotFound,
+                        fmt::format("Not found: Collection {} not found", collection)));
+        }
+        if (!report.ok()) return call->SendError(report.status());
+        response.looked_up = *std::move(report);
+        SendGroups(call, response);
+      }));
 }
 
 void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups> parsed) {
@@ -98,8 +98,8 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups>
   const Select select = MakeSelect(request.payload, request.vectors);
   call->session()->QueryGroups(
       call->param(0), std::move(query), select, options,
-      Then<gateway::GroupsReport>(call, [call, options, request = std::move(request)](
-                                            gateway::GroupsReport report) mutable {
+      OnSuccess<gateway::GroupsReport>(call, [call, options, request = std::move(request)](
+                                                 gateway::GroupsReport report) mutable {
         const bool has_lookup = request.lookup.has_value();
         GroupsResponse response{std::move(request), std::move(report), {}};
         has_lookup ? LookUpGroups(call, options, std::move(response)) : SendGroups(call, response);

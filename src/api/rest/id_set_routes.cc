@@ -20,7 +20,7 @@ void Change(const RestContext& context, const CallPtr& call, StatusOr<ChangeIdSe
   const bool deletes = change->kind == ChangeIdSet::Kind::kDelete;
   call->session()->Write(
       call->param(0), *std::move(change), std::move(options),
-      Then<gateway::WriteReport>(call, [call, deletes](const gateway::WriteReport& report) {
+      OnSuccess<gateway::WriteReport>(call, [call, deletes](const gateway::WriteReport& report) {
         if (!report.status.ok()) return SendWriteReport(call, report);
         AddSessionHeader(call, report.token);
         if (deletes) {
@@ -65,7 +65,7 @@ void Get(const RestContext& context, const CallPtr& call) {
   if (!valid.ok()) return call->SendError(valid);
   call->session()->Aggregate(
       call->param(0), {IdSetAggregation{call->param(1)}}, std::move(options),
-      Then<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
+      OnSuccess<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
         AddSessionHeader(call, report.token);
         std::string out;
         JsonWriter json(&out);
@@ -79,7 +79,7 @@ void ListSets(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   call->session()->Aggregate(
       call->param(0), {IdSetAggregation{}}, std::move(options),
-      Then<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
+      OnSuccess<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
         AddSessionHeader(call, report.token);
         std::string out;
         JsonWriter json(&out);
@@ -97,7 +97,7 @@ void ScrollIdSet(const RestContext& context, const CallPtr& call) {
                          ParseIdSetScroll(call->param(1), call->request().body));
   call->session()->Scroll(
       call->param(0), std::move(query), {}, std::move(options),
-      Then<gateway::RecordsReport>(call, [call](const gateway::RecordsReport& report) {
+      OnSuccess<gateway::RecordsReport>(call, [call](const gateway::RecordsReport& report) {
         AddSessionHeader(call, report.token);
         std::string out;
         JsonWriter json(&out);

@@ -69,7 +69,7 @@ void Run(const RestContext& context, const CallPtr& call, MatrixWriter write) {
                          ParseMatrix(call->request().body));
   call->session()->QueryMatrix(
       call->param(0), request, std::move(options),
-      Then<gateway::Matrix>(
+      OnSuccess<gateway::Matrix>(
           call, [call, write](const gateway::Matrix& matrix) { Send(call, matrix, write); }));
 }
 

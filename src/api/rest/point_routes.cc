@@ -37,7 +37,7 @@ void Retrieve(const RestContext& context, const CallPtr& call) {
   const Select select = MakeSelect(request.payload, request.vectors);
   call->session()->Get(
       call->param(0), std::move(request.ids), select, std::move(options),
-      Then<gateway::RecordsReport>(
+      OnSuccess<gateway::RecordsReport>(
           call, [call, payload = std::move(request.payload),
                  vectors = std::move(request.vectors)](const gateway::RecordsReport& report) {
             SendRecords(call, report, payload, vectors);
@@ -51,7 +51,7 @@ void GetPoint(const RestContext& context, const CallPtr& call) {
   const Select select = MakeSelect(PayloadSelector::All(), VectorSelector::All());
   call->session()->Get(
       call->param(0), {id}, select, std::move(options),
-      Then<gateway::RecordsReport>(call, [call, id](const gateway::RecordsReport& report) {
+      OnSuccess<gateway::RecordsReport>(call, [call, id](const gateway::RecordsReport& report) {
         AddSessionHeader(call, report.token);
         if (report.records.empty()) {
           return call->SendError(PointNotFound(id));
@@ -88,7 +88,7 @@ void Scroll(const RestContext& context, const CallPtr& call) {
   const Select select = MakeSelect(request.payload, request.vectors);
   call->session()->Scroll(
       call->param(0), query, select, std::move(options),
-      Then<gateway::RecordsReport>(
+      OnSuccess<gateway::RecordsReport>(
           call, [call, request = std::move(request)](const gateway::RecordsReport& report) {
             SendPage(call, report, request);
           }));
@@ -100,7 +100,7 @@ void Count(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, FilterRef filter, ParseCount(call->request().body));
   call->session()->Count(
       call->param(0), std::move(filter), std::move(options),
-      Then<gateway::CountReport>(call, [call](const gateway::CountReport& report) {
+      OnSuccess<gateway::CountReport>(call, [call](const gateway::CountReport& report) {
         AddSessionHeader(call, report.token);
         call->SendOk(fmt::format("{{\"count\":{}}}", report.count));
       }));
@@ -112,7 +112,7 @@ void Facet(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, AggregationQuery query, ParseFacet(call->request().body));
   call->session()->Aggregate(
       call->param(0), std::move(query), std::move(options),
-      Then<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
+      OnSuccess<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
         AddSessionHeader(call, report.token);
         std::string out;
         JsonWriter json(&out);

@@ -65,8 +65,8 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<P
   const bool allow_partial = options.allow_partial;
   call->session()->Query(
       call->param(0), std::move(trees), select, std::move(options),
-      Then<gateway::SearchReport>(call, [call, queries = std::move(queries), shape,
-                                         allow_partial](const gateway::SearchReport& report) {
+      OnSuccess<gateway::SearchReport>(call, [call, queries = std::move(queries), shape,
+                                              allow_partial](const gateway::SearchReport& report) {
         AddSessionHeader(call, report.token);
         std::string out;
         JsonWriter json(&out);

@@ -18,7 +18,7 @@ HttpServerOptions MakeHttpOptions(const RestOptions& options, auth::AccessContro
   http.on_rejected = [router](int status) { router->CountRejected(status); };
   http.authenticate = [access,
                        router](const HttpHead& head) -> StatusOr<std::shared_ptr<auth::Session>> {
-    // Nobody may make the server buffer a body without a credential.
+    // The server must not buffer the body of an unauthenticated request.
     if (!head.has_body && router->IsPublic(head.method, head.target)) return nullptr;
     // The query string is left out, because clients sometimes put secrets there.
     const std::string operation =

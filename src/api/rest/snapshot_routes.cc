@@ -38,7 +38,7 @@ void RunForCollection(const RestContext& context, const CallPtr& call, ThreadPoo
   };
   call->session()->FindCollection(call->param(0),
                                   {.deadline = DeadlineOf(*call, context.default_timeout)},
-                                  ThenAlways<cluster::CollectionInfo>(call, next));
+                                  OnResult<cluster::CollectionInfo>(call, next));
 }
 
 // The response to a request with wait=false, whose job is queued and has no result yet.
@@ -241,8 +241,9 @@ void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
       Sha256 hash;
       VECTRON_RETURN_IF_ERROR(ExportSnapshot(context, *manifest, [&](std::string_view bytes) {
         hash.Update(bytes);
-        const bool is_gone = call->exchange().client_gone()->load();
-        return is_gone ? MakeError(Reason::kCancelled, "the client disconnected") : OkStatus();
+        const bool is_disconnected = call->exchange().client_gone()->load();
+        return is_disconnected ? MakeError(Reason::kCancelled, "the client disconnected")
+                               : OkStatus();
       }));
       VECTRON_RETURN_IF_ERROR(CheckSnapshotChecksum(recover.checksum, hash.FinishHex()));
     }

@@ -15,10 +15,10 @@ void Write(const RestContext& context, WriteParser read, const CallPtr& call) {
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, gateway::WriteRequest request,
                          ParseWrite(call->request().body, read));
-  gateway::RunWrite(call->session(), call->param(0), std::move(request), std::move(options),
-                    Then<gateway::WriteReport>(call, [call](const gateway::WriteReport& report) {
-                      SendWriteReport(call, report);
-                    }));
+  gateway::RunWrite(
+      call->session(), call->param(0), std::move(request), std::move(options),
+      OnSuccess<gateway::WriteReport>(
+          call, [call](const gateway::WriteReport& report) { SendWriteReport(call, report); }));
 }
 
 void WriteAll(const RestContext& context, const CallPtr& call) {
@@ -28,20 +28,21 @@ void WriteAll(const RestContext& context, const CallPtr& call) {
                          ParseOperations(call->request().body, context.limits));
   gateway::RunWrites(
       call->session(), call->param(0), std::move(requests), std::move(options),
-      Then<gateway::BatchReport>(call,
-                                 [call](const gateway::BatchReport& report) {
-                                   AddSessionHeader(call, report.token);
-                                   if (!report.status.ok()) return call->SendError(report.status);
-                                   std::string out;
-                                   JsonWriter json(&out);
-                                   json.Begin('[');
-                                   for (const gateway::WriteReport& done : report.done)
-                                     WriteCompleted(done, &json);
-                                   json.End(']');
-                                   call->SendOk(std::move(out));
-                                 }),
+      OnSuccess<gateway::BatchReport>(call,
+                                      [call](const gateway::BatchReport& report) {
+                                        AddSessionHeader(call, report.token);
+                                        if (!report.status.ok())
+                                          return call->SendError(report.status);
+                                        std::string out;
+                                        JsonWriter json(&out);
+                                        json.Begin('[');
+                                        for (const gateway::WriteReport& done : report.done)
+                                          WriteCompleted(done, &json);
+                                        json.End(']');
+                                        call->SendOk(std::move(out));
+                                      }),
       [call](Callback<gateway::WriteReport> on_write) {
-        return ThenAlways<gateway::WriteReport>(call, std::move(on_write));
+        return OnResult<gateway::WriteReport>(call, std::move(on_write));
       });
 }
 

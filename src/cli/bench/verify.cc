@@ -40,7 +40,7 @@ struct Findings {
   uint64_t found_graph = 0;
   std::string first_problem;
 
-  void Problem(uint64_t* counter, std::string message) {
+  void RecordProblem(uint64_t* counter, std::string message) {
     if (++*counter == 1 && first_problem.empty()) first_problem = std::move(message);
   }
 };
@@ -61,7 +61,8 @@ class Verifier {
     std::vector<bool> seen(file_.count());
     VECTRON_RETURN_IF_ERROR(ReadAll(&seen, findings));
     for (uint64_t row : acked) {
-      if (!seen[row]) findings->Problem(&findings->missing, fmt::format("row {} is missing", row));
+      if (!seen[row])
+        findings->RecordProblem(&findings->missing, fmt::format("row {} is missing", row));
     }
     VECTRON_RETURN_IF_ERROR(Count(findings));
     return SearchSample(acked, findings);
@@ -94,8 +95,8 @@ class Verifier {
     const uint64_t row = record.id().number();
     if (!record.id().has_number() || row >= file_.count() ||
         log_.Of(row) == AckLog::Outcome::kNotSent) {
-      findings->Problem(&findings->never_sent,
-                        fmt::format("id {} was never sent", record.id().ShortDebugString()));
+      findings->RecordProblem(&findings->never_sent,
+                              fmt::format("id {} was never sent", record.id().ShortDebugString()));
       return;
     }
     (*seen)[row] = true;
@@ -103,12 +104,14 @@ class Verifier {
     file_.CopyRow(row, row_);
     if (static_cast<size_t>(record.vector_size()) != row_.size() ||
         std::memcmp(record.vector().data(), row_.data(), row_.size() * sizeof(float)) != 0) {
-      findings->Problem(&findings->wrong_vector, fmt::format("row {} has the wrong vector", row));
+      findings->RecordProblem(&findings->wrong_vector,
+                              fmt::format("row {} has the wrong vector", row));
     }
     const std::string payload = options_.payload ? RowPayload(row, row_) : std::string();
     if (record.payload() != payload) {
-      findings->Problem(&findings->wrong_payload,
-                        fmt::format("row {} has the wrong payload '{}'", row, record.payload()));
+      findings->RecordProblem(
+          &findings->wrong_payload,
+          fmt::format("row {} has the wrong payload '{}'", row, record.payload()));
     }
   }
 
@@ -130,8 +133,8 @@ class Verifier {
     for (uint32_t i = 0; i < options_.search_count; ++i) {
       const uint64_t row = acked[random.Below(acked.size())];
       ++findings->searched;
-      VECTRON_ASSIGN_OR_RETURN(const bool exact, Finds(row, true));
-      VECTRON_ASSIGN_OR_RETURN(const bool graph, Finds(row, false));
+      VECTRON_ASSIGN_OR_RETURN(const bool exact, SearchReturnsRow(row, true));
+      VECTRON_ASSIGN_OR_RETURN(const bool graph, SearchReturnsRow(row, false));
       findings->found_exact += exact;
       findings->found_graph += graph;
       if (!exact && findings->first_problem.empty()) {
@@ -143,7 +146,7 @@ class Verifier {
 
   // Whether a search for the row's vector returns the row. Also true if more than k rows with an
   // identical vector crowd it out.
-  StatusOr<bool> Finds(uint64_t row, bool exact) {
+  StatusOr<bool> SearchReturnsRow(uint64_t row, bool exact) {
     v1::SearchRequest request;
     request.set_collection(options_.collection);
     v1::Query* query = request.add_queries();
@@ -162,9 +165,9 @@ class Verifier {
     const bool is_found = std::any_of(points.begin(), points.end(), [row](const auto& point) {
       return point.id().has_number() && point.id().number() == row;
     });
-    const bool crowded_out =
+    const bool is_displaced_by_ties =
         points.size() == 10 && points.rbegin()->score() == points.begin()->score();
-    return is_found || crowded_out;
+    return is_found || is_displaced_by_ties;
   }
 
   const VerifyOptions& options_;

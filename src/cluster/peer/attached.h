@@ -15,33 +15,33 @@ class Attached {
   // A guard that keeps the component attached during a call. Empty if none is attached.
   class Use {
    public:
-    Use(Attached* from, T* part) : from_(from), part_(part) {}
+    Use(Attached* owner, T* component) : owner_(owner), component_(component) {}
     ~Use() {
-      if (part_ != nullptr) from_->Leave();
+      if (component_ != nullptr) owner_->Leave();
     }
     Use(const Use&) = delete;
     Use& operator=(const Use&) = delete;
 
-    explicit operator bool() const { return part_ != nullptr; }
-    T* operator->() const { return part_; }
-    T& operator*() const { return *part_; }
+    explicit operator bool() const { return component_ != nullptr; }
+    T* operator->() const { return component_; }
+    T& operator*() const { return *component_; }
 
    private:
-    Attached* const from_;
-    T* const part_;
+    Attached* const owner_;
+    T* const component_;
   };
 
-  // Attaches `part`. Passing null detaches, and blocks until all current uses have ended.
-  void Set(T* part) {
+  // Attaches `component`. Passing null detaches, and blocks until all current uses have ended.
+  void Set(T* component) {
     MutexLock lock(mutex_);
-    part_ = part;
-    while (part == nullptr && use_count_ > 0) unused_.Wait(mutex_);
+    component_ = component;
+    while (component == nullptr && use_count_ > 0) unused_.Wait(mutex_);
   }
 
   Use Enter() {
     MutexLock lock(mutex_);
-    if (part_ != nullptr) ++use_count_;
-    return Use(this, part_);
+    if (component_ != nullptr) ++use_count_;
+    return Use(this, component_);
   }
 
  private:
@@ -52,7 +52,7 @@ class Attached {
 
   Mutex mutex_;
   CondVar unused_;
-  T* part_ ABSL_GUARDED_BY(mutex_) = nullptr;
+  T* component_ ABSL_GUARDED_BY(mutex_) = nullptr;
   int use_count_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

@@ -140,8 +140,8 @@ StatusOr<std::shared_ptr<net::ClientChannel>> PeerLink::ChannelTo(const NodeInfo
 }
 
 void PeerLink::OnWelcome() {
-  is_welcome_ = true;
-  welcome_at_ = SystemClock().Now();
+  is_accepted_ = true;
+  accepted_at_ = SystemClock().Now();
   environment_.delivery->OnStream(node_);
   VECTRON_LOG_DEBUG("connected to node {} at {}", node_.value(), channel_->address());
 }
@@ -155,11 +155,11 @@ void PeerLink::OnEnd(const net::CallEnd& end) {
   }
   queue_.Close();
   const Status cause = net::FromGrpcStatus(end.status);
-  if (std::exchange(is_welcome_, false)) {
+  if (std::exchange(is_accepted_, false)) {
     environment_.delivery->OnBroken(node_);
     next_warning_ = now + kWarningDelay;
     VECTRON_LOG_DEBUG("lost node {}: {}", node_.value(), std::string(cause.message()));
-    if (now - welcome_at_ >= kStableStreamDuration) delay_ = options_.reconnect_delay;
+    if (now - accepted_at_ >= kStableStreamDuration) delay_ = options_.reconnect_delay;
   }
   if (IsRefusal(cause)) {
     if (refusals_.ShouldLog(cause, now)) {

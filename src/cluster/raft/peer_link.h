@@ -84,8 +84,8 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   uint64_t dial_ = 0;  // Sequence number of the scheduled dial. Older timers are ignored.
   bool dial_scheduled_ = false;
   Duration delay_;
-  bool is_welcome_ = false;
-  TimePoint welcome_at_;
+  bool is_accepted_ = false;
+  TimePoint accepted_at_;
   TimePoint next_warning_;
   LogThrottle refusals_;
 };

@@ -264,10 +264,10 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
   const bool has_unwritten_sector = HasUnwrittenSector(rest, offset);
   Whiten(id, offset, rest.data(), rest.size());
   const auto header = DecodeRecordHeader(rest, id);
-  const bool is_cut_off =
+  const bool is_truncated =
       rest.size() < kRecordHeaderBytes || (header.has_value() && !RecordFits(*header, rest.size()));
   if (HasRecordAfter(id, std::string_view(rest).substr(1)) ||
-      (!is_cut_off && !has_unwritten_sector)) {
+      (!is_truncated && !has_unwritten_sector)) {
     return Corruption(what);
   }
   if (offset == kSegmentHeaderBytes) {

@@ -48,13 +48,13 @@ LogWriter::~LogWriter() { Stop(); }
 void LogWriter::Submit(LogBatch batch, Done done) {
   MutexLock lock(mutex_);
   queue_.push_back({std::move(batch), std::move(done)});
-  if (stalled_at_ == TimePoint::max()) stalled_at_ = clock_->Now() + kLogStallTime;
+  if (stall_deadline_ == TimePoint::max()) stall_deadline_ = clock_->Now() + kLogStallTime;
   wake_.NotifyOne();
 }
 
 bool LogWriter::IsStalled() {
   MutexLock lock(mutex_);
-  return !disk_full() && clock_->Now() > stalled_at_;
+  return !disk_full() && clock_->Now() > stall_deadline_;
 }
 
 std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
@@ -66,7 +66,8 @@ std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
     batch.push_back(std::move(queue_.front()));
     queue_.pop_front();
   }
-  stalled_at_ = clock_->Now() + kLogStallTime + static_cast<int64_t>(bytes) * kLogStallTimePerByte;
+  stall_deadline_ =
+      clock_->Now() + kLogStallTime + static_cast<int64_t>(bytes) * kLogStallTimePerByte;
   return batch;
 }
 
@@ -114,7 +115,7 @@ bool LogWriter::Poll() {
   }
   for (const Write& write : writes) write.done(status);
   MutexLock lock(mutex_);
-  if (queue_.empty()) stalled_at_ = TimePoint::max();
+  if (queue_.empty()) stall_deadline_ = TimePoint::max();
   return true;
 }
 
@@ -123,7 +124,7 @@ void LogWriter::Run() {
     std::deque<Write> writes;
     {
       MutexLock lock(mutex_);
-      if (queue_.empty()) stalled_at_ = TimePoint::max();
+      if (queue_.empty()) stall_deadline_ = TimePoint::max();
       while (queue_.empty() && !stopping_) wake_.Wait(mutex_);
       if (queue_.empty()) return;
       writes = TakeWritesForRecord();

@@ -66,7 +66,7 @@ class LogWriter {
   CondVar wake_;
   std::deque<Write> queue_ ABSL_GUARDED_BY(mutex_);
   // When the oldest pending write counts as stalled. The maximum while there is none.
-  TimePoint stalled_at_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();
+  TimePoint stall_deadline_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::unique_ptr<Thread> thread_;
 };

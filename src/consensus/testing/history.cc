@@ -51,23 +51,23 @@ class OrderSearch {
     std::sort(operations_.begin(), operations_.end(),
               [](const Operation& a, const Operation& b) { return a.begin < b.begin; });
     done_.assign(operations_.size(), false);
-    for (const Operation& operation : operations_) needed_ += operation.end != kNever;
+    for (const Operation& operation : operations_) required_count_ += operation.end != kNever;
   }
 
   bool Succeeds() { return Search(kAbsent, 0); }
 
   // Describes the operations that could not be placed at the deepest point of the search.
-  std::string Stuck() const {
+  std::string DescribeUnplaced() const {
     std::string text;
     for (const size_t i : stuck_) text += "\n  " + Describe(operations_[i]);
     return text;
   }
 
  private:
-  // `value` is the point's value after the operations placed so far. `needed_done` counts the
+  // `value` is the point's value after the operations placed so far. `required_placed` counts the
   // placed operations that have a known outcome.
-  bool Search(uint64_t value, size_t needed_done) {
-    if (needed_done == needed_) return true;
+  bool Search(uint64_t value, size_t required_placed) {
+    if (required_placed == required_count_) return true;
     if (!tried_.insert(Position(value)).second) return false;
     // An operation that begins after another has ended must be ordered after it.
     int64_t first_end = kNever;
@@ -78,8 +78,8 @@ class OrderSearch {
     for (size_t i = first_; i < operations_.size() && operations_[i].begin <= first_end; ++i) {
       if (!done_[i]) candidates.push_back(i);
     }
-    if (needed_done >= furthest_) {
-      furthest_ = needed_done;
+    if (required_placed >= furthest_) {
+      furthest_ = required_placed;
       stuck_ = candidates;
     }
     // Deletes with an unknown outcome are interchangeable, and only help a read that finds no
@@ -97,7 +97,7 @@ class OrderSearch {
       last_ = std::max(last_, i);
       while (first_ < done_.size() && done_[first_]) ++first_;
       const uint64_t after = operation.kind == Kind::kWrite ? operation.value : value;
-      if (Search(after, needed_done + (operation.end != kNever))) return true;
+      if (Search(after, required_placed + (operation.end != kNever))) return true;
       done_[i] = false;
       first_ = first_before;
       // A read has no effect, so if it can be placed now, placing it later cannot help.
@@ -120,7 +120,7 @@ class OrderSearch {
   std::vector<bool> done_;
   size_t first_ = 0;  // First unplaced operation.
   size_t last_ = 0;   // Highest operation ever placed.
-  size_t needed_ = 0;
+  size_t required_count_ = 0;
   std::set<std::vector<uint64_t>> tried_;
   size_t furthest_ = 0;
   std::vector<size_t> stuck_;
@@ -136,7 +136,7 @@ std::optional<Violation> FindViolation(const History& history) {
         point,
         fmt::format(
             "the history of point {} is not linearizable; these operations cannot be ordered:{}",
-            point, search.Stuck())};
+            point, search.DescribeUnplaced())};
   }
   return std::nullopt;
 }

@@ -166,7 +166,7 @@ void RandomRun::Check() {
     Fail("an acknowledged membership change never took effect:" + membership);
   }
   const uint64_t snapshots = cluster_->network().snapshot_count();
-  if (std::exchange(seen_snapshots_, snapshots) != snapshots) OnRareEvent(Victim());
+  if (std::exchange(seen_snapshots_, snapshots) != snapshots) OnRareEvent(PickVictim());
 }
 
 void RandomRun::OnApply(const CommittedEntry& entry) {

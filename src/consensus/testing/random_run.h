@@ -92,10 +92,10 @@ class RandomRun {
   enum class Kind {
     kCrash,
     kIsolate,
-    kCut,
+    kCutLink,
     kPause,
     kSlow,
-    kDepose,
+    kStaleLeader,
     kCrashAll,
     kTransfer,
     kMembers,
@@ -108,12 +108,12 @@ class RandomRun {
   void ChooseFaultKinds();
   void InjectFault();
   void OnRareEvent(int node);
-  int Victim();
+  int PickVictim();
   void Isolate(int node);
-  void Cut(int node);
+  void CutLink(int node);
   void Pause(int node);
-  void Slow(int node);
-  void Burst(int node);
+  void SlowDown(int node);
+  void WriteBurst(int node);
   void CrashFor(int node, Duration time);
   void ScheduleUndo(int node, std::function<void()> undo);
   // Returns true if a fault on `node` could cost the group its quorum.

@@ -40,7 +40,7 @@ void RandomRun::ChooseFaultKinds() {
 }
 
 // Often picks the previous victim again, because combined faults find the most bugs.
-int RandomRun::Victim() {
+int RandomRun::PickVictim() {
   const bool is_usable = victim_ != 0 && cluster_->IsUp(victim_) &&
                          cluster_->ReplicaOn(victim_, kGroup) != ReplicaId();
   if (!is_usable || random_.Below(5) < 2) {
@@ -58,7 +58,7 @@ void RandomRun::OnRareEvent(int node) {
 }
 
 void RandomRun::InjectFault() {
-  const int node = Victim();
+  const int node = PickVictim();
   if (node == 0) return;
   const int leader = cluster_->LeaderOf(kGroup);
   const Kind kind = kinds_[random_.Below(kinds_.size())];
@@ -71,17 +71,17 @@ void RandomRun::InjectFault() {
       return;
     case Kind::kIsolate:
       return Isolate(node);
-    case Kind::kCut:
-      return Cut(node);
+    case Kind::kCutLink:
+      return CutLink(node);
     case Kind::kPause:
       return Pause(node);
     case Kind::kSlow:
-      return Slow(node);
-    case Kind::kDepose:
+      return SlowDown(node);
+    case Kind::kStaleLeader:
       // Create a stale leader that does not know yet that it is partitioned.
       if (leader == 0) return;
       ChangeMembers();
-      Burst(leader);
+      WriteBurst(leader);
       return Isolate(leader);
     case Kind::kTransfer:
       if (leader != 0) {
@@ -95,7 +95,7 @@ void RandomRun::InjectFault() {
       cluster_->machine(node, kGroup).RequestFlush();
       return random_.Below(2) == 0 ? CrashFor(node, RandomDuration(fault_ms_max_)) : void();
     case Kind::kBurst:
-      return Burst(node);
+      return WriteBurst(node);
     case Kind::kQuiet:
       // Let the group hibernate before the next event.
       next_fault_ = cluster_->clock().Now() + seconds(1) + RandomDuration(1000);
@@ -127,12 +127,12 @@ void RandomRun::Isolate(int node) {
   ScheduleUndo(node, [this, id] { cluster_->network().Isolate(id, false); });
 }
 
-void RandomRun::Cut(int node) {
+void RandomRun::CutLink(int node) {
   const std::vector<int> nodes = cluster_->Nodes();
   const NodeId from(static_cast<uint64_t>(node));
   const NodeId to(static_cast<uint64_t>(nodes[random_.Below(nodes.size())]));
-  cluster_->network().Cut(from, to, true);
-  ScheduleUndo(node, [this, from, to] { cluster_->network().Cut(from, to, false); });
+  cluster_->network().CutLink(from, to, true);
+  ScheduleUndo(node, [this, from, to] { cluster_->network().CutLink(from, to, false); });
 }
 
 void RandomRun::Pause(int node) {
@@ -140,7 +140,7 @@ void RandomRun::Pause(int node) {
   ScheduleUndo(node, [this, node] { cluster_->SetPaused(node, false); });
 }
 
-void RandomRun::Slow(int node) {
+void RandomRun::SlowDown(int node) {
   const auto duration = [&](uint64_t ms_max) -> Duration {
     if (random_.Below(2) == 0) return Duration(0);
     return random_.Below(3) == 0 ? SimCluster::kForever : RandomDuration(ms_max);
@@ -153,7 +153,7 @@ void RandomRun::Slow(int node) {
 }
 
 // Sends writes without waiting for them. A stale leader accumulates a long uncommitted suffix.
-void RandomRun::Burst(int node) {
+void RandomRun::WriteBurst(int node) {
   for (uint64_t i = 0; i < 50; ++i) {
     const std::string command = MakeCommand(fmt::format("burst {}", burst_count_++));
     cluster_->host(node).Propose(

@@ -22,9 +22,9 @@ namespace vectron::gateway {
 // One thread must start all calls. Their callbacks may run on any thread.
 class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
  public:
-  using Then = absl::AnyInvocable<void(Status)>;
+  using DoneCallback = absl::AnyInvocable<void(Status)>;
 
-  static std::shared_ptr<WaitGroup> Begin(Then on_done) {
+  static std::shared_ptr<WaitGroup> Begin(DoneCallback on_done) {
     return std::shared_ptr<WaitGroup>(new WaitGroup(std::move(on_done)));
   }
 
@@ -53,7 +53,7 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
   void Wait() { Finished(); }
 
  private:
-  explicit WaitGroup(Then on_done) : on_done_(std::move(on_done)) {}
+  explicit WaitGroup(DoneCallback on_done) : on_done_(std::move(on_done)) {}
 
   void Fail(Status status) {
     MutexLock lock(mutex_);
@@ -70,7 +70,7 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
   }
 
   std::atomic<size_t> pending_{1};  // Starts at 1 for the pending call to Wait.
-  Then on_done_;
+  DoneCallback on_done_;
   Mutex mutex_;
   Status status_ ABSL_GUARDED_BY(mutex_);
 };

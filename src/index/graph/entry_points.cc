@@ -5,9 +5,9 @@
 namespace vectron::index {
 
 void EntryPointSet::Offer(Candidate node) {
-  if (!Takes(node.distance)) return;  // Lock-free fast path for nearly all calls.
+  if (!WouldAccept(node.distance)) return;  // Lock-free fast path for nearly all calls.
   MutexLock lock(mutex_);
-  if (!Takes(node.distance)) return;
+  if (!WouldAccept(node.distance)) return;
   // Find the node's current position. If it is absent, append it or replace the last entry.
   size_t rank = 0;
   while (rank < std::min(size(), kCountMax - 1) && (*this)[rank].slot != node.slot) ++rank;

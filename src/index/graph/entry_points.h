@@ -33,7 +33,7 @@ class EntryPointSet {
   uint64_t memory_bytes() const { return nodes_.memory_bytes(); }
 
  private:
-  bool Takes(float distance) const {
+  bool WouldAccept(float distance) const {
     return size() < kCountMax || distance > (*this)[kCountMax - 1].distance;
   }
 

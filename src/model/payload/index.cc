@@ -126,7 +126,7 @@ Status CheckOptions(const PayloadIndex& index) {
   using enum PayloadType;
   struct Option {
     std::string_view name;
-    bool is_given;
+    bool is_set;
     std::initializer_list<PayloadType> types;
   };
   const TextAnalysis& text = index.text;
@@ -147,7 +147,7 @@ Status CheckOptions(const PayloadIndex& index) {
   };
   for (const Option& option : options) {
     const auto& types = option.types;
-    if (!option.is_given || std::find(types.begin(), types.end(), index.type) != types.end()) {
+    if (!option.is_set || std::find(types.begin(), types.end(), index.type) != types.end()) {
       continue;
     }
     return InvalidArgument(fmt::format("an index of type {} has no option '{}'",

@@ -106,20 +106,20 @@ class TextAnalyzer::Run {
     if (stemmer.has_value() && *stemmer != "none") stemmer_ = StemmerOf(*stemmer);
   }
 
-  void TakeText(std::string_view text) {
-    const auto take = [this](std::string_view word) { TakeWord(word); };
+  void AnalyzeText(std::string_view text) {
+    const auto emit = [this](std::string_view word) { EmitWord(word); };
     switch (analyzer_.analysis_.tokenizer) {
       case Tokenizer::kWhitespace:
         return Split(
-            text, [](int32_t c) { return !IsWhiteSpace(c); }, take);
+            text, [](int32_t c) { return !IsWhiteSpace(c); }, emit);
       case Tokenizer::kMultilingual:
         return Split(text, IsWordCharacter, [&](std::string_view word) {
-          if (!HasSpacelessScript(word)) return TakeSpaced(word);
-          if (version_ >= TextVersion::kV2) return TakeUnspaced(word);
-          WordBreaker::ForCurrentThread().ForEachWord(word, take);
+          if (!HasSpacelessScript(word)) return AnalyzeSpacedWord(word);
+          if (version_ >= TextVersion::kV2) return AnalyzeSpacelessText(word);
+          WordBreaker::ForCurrentThread().ForEachWord(word, emit);
         });
       default:
-        return Split(text, IsWordCharacter, take);
+        return Split(text, IsWordCharacter, emit);
     }
   }
 
@@ -127,33 +127,33 @@ class TextAnalyzer::Run {
   // Korean attaches particles to foreign words and numbers too, as in "API를". Such a word is
   // stored both whole and split by script. Queries keep it whole, so that they require the
   // particle.
-  void TakeSpaced(std::string_view word) {
+  void AnalyzeSpacedWord(std::string_view word) {
     const size_t hangul_count = version_ >= TextVersion::kV3 ? CountHangul(word) : 0;
     if (hangul_count == 0 || hangul_count == CountCharacters(word) || role_ == Role::kQuery) {
-      return TakeWord(word);
+      return EmitWord(word);
     }
-    if (role_ == Role::kStored) TakeWord(word);
+    if (role_ == Role::kStored) EmitWord(word);
     WordBreaker::ForCurrentThread().ForEachWord(word, [this](std::string_view part) {
       // The minimum length must not leave a phrase empty.
       if (role_ == Role::kPhrase && CountHangul(part) > 0) return visit_(part);
-      TakeWord(part);
+      EmitWord(part);
     });
   }
 
   // `text` has no spaces but may mix scripts.
-  void TakeUnspaced(std::string_view text) {
+  void AnalyzeSpacelessText(std::string_view text) {
     std::vector<std::string_view> segments;
     WordBreaker::ForCurrentThread().ForEachWord(text, [&](std::string_view word) {
       if (HasSpacelessScript(word)) return segments.push_back(word);
-      TakeSegments(segments);
+      AnalyzeSegments(segments);
       segments.clear();
-      TakeWord(word);
+      EmitWord(word);
     });
-    TakeSegments(segments);
+    AnalyzeSegments(segments);
   }
 
-  void TakeSegments(TextSegments segments) {
-    const auto take = [this](std::string_view word) { TakeWord(word); };
+  void AnalyzeSegments(TextSegments segments) {
+    const auto emit = [this](std::string_view word) { EmitWord(word); };
     const auto is_stopword = [this](std::string_view word) {
       return analyzer_.stopwords_.contains(word);
     };
@@ -166,19 +166,19 @@ class TextAnalyzer::Run {
     }
     const size_t n = std::clamp<size_t>(analyzer_.len_min_, 2, kNgramLenMax);
     if (role_ == Role::kStored) {
-      std::for_each(segments.begin(), segments.end(), take);
-      if (version_ >= TextVersion::kV3) ForEachCompoundPart(segments, take);
-      return ForEachStoredNgram(segments, n, take);
+      std::for_each(segments.begin(), segments.end(), emit);
+      if (version_ >= TextVersion::kV3) ForEachCompoundPart(segments, emit);
+      return ForEachStoredNgram(segments, n, emit);
     }
     if (std::all_of(segments.begin(), segments.end(), is_stopword)) return;
     // Treat such a short query as one word, whether or not it is in the dictionary.
     const std::string_view joined = JoinSegments(segments);
-    if (CountCharacters(joined) == n && n <= analyzer_.len_max_) return take(joined);
-    std::for_each(segments.begin(), segments.end(), take);
-    if (analyzer_.len_min_ > 1) ForEachQueryNgram(segments, n, take);
+    if (CountCharacters(joined) == n && n <= analyzer_.len_max_) return emit(joined);
+    std::for_each(segments.begin(), segments.end(), emit);
+    if (analyzer_.len_min_ > 1) ForEachQueryNgram(segments, n, emit);
   }
 
-  void TakeWord(std::string_view word) {
+  void EmitWord(std::string_view word) {
     token_.assign(word);
     analyzer_.NormalizeWord(&token_);
     const bool is_prefix = analyzer_.analysis_.tokenizer == Tokenizer::kPrefix;
@@ -195,11 +195,11 @@ class TextAnalyzer::Run {
     }
     const size_t length = CountCharacters(token);
     if (length < analyzer_.len_min_ || analyzer_.len_min_ > analyzer_.len_max_) return;
-    if (is_prefix) return TakePrefixes(token, std::min(length, analyzer_.len_max_));
+    if (is_prefix) return EmitPrefixes(token, std::min(length, analyzer_.len_max_));
     if (length <= analyzer_.len_max_) visit_(token);
   }
 
-  void TakePrefixes(std::string_view token, size_t len_max) {
+  void EmitPrefixes(std::string_view token, size_t len_max) {
     if (role_ == Role::kQuery) return visit_(FirstCharacters(token, len_max));
     for (size_t length = analyzer_.len_min_; length <= len_max; ++length) {
       visit_(FirstCharacters(token, length));
@@ -257,7 +257,7 @@ void TextAnalyzer::ForEachToken(std::string_view text, Role role, Visit visit,
     text = FoldGlyphVariants(text, &folded);
   }
   std::string composed;
-  Run(*this, role, version, visit).TakeText(ComposeAccents(text, &composed));
+  Run(*this, role, version, visit).AnalyzeText(ComposeAccents(text, &composed));
 }
 
 std::vector<std::string> TextAnalyzer::Tokens(std::string_view text, Role role,

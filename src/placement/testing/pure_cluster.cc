@@ -142,7 +142,7 @@ void PureCluster::FollowMap(NodeId id, Node* node) {
       // A voter may be deleted only when its collection is dropped.
       const bool is_dropped = View().Find(tombstone.group) == nullptr;
       if (!is_dropped)
-        Violate(fmt::format("a voter of group {} was deleted", tombstone.group.value()));
+        RecordViolation(fmt::format("a voter of group {} was deleted", tombstone.group.value()));
     }
   }
   for (const auto& [name, collection] : node->map->collections) {
@@ -252,7 +252,8 @@ void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
   const size_t before = LiveVoters(id, *group);
   const size_t after = LiveVoters(id, next);
   if (after < std::min(before, desired_size)) {
-    Violate(fmt::format("group {} goes from {} to {} live members", id.value(), before, after));
+    RecordViolation(
+        fmt::format("group {} goes from {} to {} live members", id.value(), before, after));
   }
   next.copied.clear();
   next.conf_version = shard->epoch.conf_version;
@@ -291,23 +292,24 @@ void PureCluster::Schedule() {
     ++transfer_count_;
   }
   std::vector<UpdateReplicas> commands = std::exchange(delayed_updates_, {});
-  const auto is_unlucky = [&] {
+  const auto inject_fault = [&] {
     return random_.Below(100) < static_cast<uint64_t>(options_.loss_percent);
   };
   if (!plan.update.empty()) {
-    if (!is_unlucky()) commands.push_back(plan.update);
-    if (is_unlucky()) delayed_updates_.push_back(plan.update);
+    if (!inject_fault()) commands.push_back(plan.update);
+    if (inject_fault()) delayed_updates_.push_back(plan.update);
   }
   for (UpdateReplicas& command : commands) Apply(std::move(command));
   const ClusterView view = View();
   for (const ClusterView::Group& group : view.groups()) {
     if (group.replicas.size() > 2 * size_t{std::max(group.size, 3u)} + 2) {
-      Violate(fmt::format("group {} has {} replicas", group.group.value(), group.replicas.size()));
+      RecordViolation(
+          fmt::format("group {} has {} replicas", group.group.value(), group.replicas.size()));
     }
   }
 }
 
-void PureCluster::Violate(const std::string& what) {
+void PureCluster::RecordViolation(const std::string& what) {
   if (violation_.empty()) violation_ = what;
 }
 

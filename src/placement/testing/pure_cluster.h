@@ -94,7 +94,7 @@ class PureCluster {
   size_t LiveVoters(GroupId id, const GroupState& group) const;
   void SendHeartbeat(NodeId id, const Node& node);
   void Schedule();
-  void Violate(const std::string& what);
+  void RecordViolation(const std::string& what);
 
   const Options options_;
   Random random_;

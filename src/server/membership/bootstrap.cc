@@ -13,7 +13,7 @@ namespace {
 
 using Responses = std::map<std::string, std::optional<Candidate>>;
 
-bool IsAmong(StoreId store, const std::vector<Peer>& initial_members) {
+bool IsInitialMember(StoreId store, const std::vector<Peer>& initial_members) {
   return std::any_of(initial_members.begin(), initial_members.end(),
                      [store](const Peer& initial_member) { return initial_member.store == store; });
 }
@@ -26,7 +26,7 @@ NextStep StepAfterVoting(const Candidate& self, const Responses& responses) {
       missing.push_back(address);
     } else if (response->voted_for == self.voted_for) {
       if (response->has_cluster) return StartCluster{};  // it saw a unanimous vote
-    } else if (response->has_cluster || !IsAmong(response->store, self.voted_for)) {
+    } else if (response->has_cluster || !IsInitialMember(response->store, self.voted_for)) {
       return Wait{fmt::format(
           "the node at {} was replaced during cluster bootstrap: if the cluster has never served "
           "requests, wipe the data directories of all nodes and restart them",
@@ -67,7 +67,8 @@ NextStep NextBootstrapStep(const Candidate& self, const Responses& responses) {
           fmt::format("the node at {} uses this node's data directory or a copy of it", address)};
     }
     if (!response->voted_for.empty()) {
-      if (IsAmong(self.store, response->voted_for)) return BootstrapVote{response->voted_for};
+      if (IsInitialMember(self.store, response->voted_for))
+        return BootstrapVote{response->voted_for};
       return Wait{
           fmt::format("the node at {} began bootstrapping with a previous node at this address: "
                       "wipe the data directories of all nodes and restart them",

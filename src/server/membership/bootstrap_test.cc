@@ -36,7 +36,7 @@ class BootstrapSimulation {
       if (other != address) processes_[address].responses[other].reset();
     }
   }
-  void Ask(const std::string& from, const std::string& to) {
+  void Call(const std::string& from, const std::string& to) {
     processes_[from].responses[to] = processes_[to].state;
   }
   void Step(const std::string& address) {
@@ -57,7 +57,7 @@ class BootstrapSimulation {
     const std::string& from = kAddresses[random_.Below(3)];
     const std::string& to = kAddresses[random_.Below(3)];
     if (from != to && random_.Below(2) == 0) {
-      Ask(from, to);
+      Call(from, to);
     } else {
       Step(from);
     }
@@ -115,14 +115,14 @@ TEST(BootstrapTest, WipedInitialMemberJoinsExistingCluster) {
   BootstrapSimulation simulation(7);
   while (!simulation.AllHaveCluster()) simulation.StepAtRandom();
   simulation.Wipe("b:1");
-  simulation.Ask("b:1", "c:1");
+  simulation.Call("b:1", "c:1");
   simulation.Step("b:1");
   EXPECT_EQ(simulation.process("b:1").joined, "c:1");
 }
 
 TEST(BootstrapTest, WaitsForMissingPeerAndNamesIt) {
   BootstrapSimulation simulation(1);
-  simulation.Ask("a:1", "b:1");
+  simulation.Call("a:1", "b:1");
   const Process& a = simulation.process("a:1");
   const NextStep step = NextBootstrapStep(a.state, a.responses);
   ASSERT_TRUE(std::holds_alternative<Wait>(step));

@@ -51,7 +51,7 @@ void PlacementMember::OnMap(cluster::ClusterMapPtr map) {
   changed_.NotifyAll();
 }
 
-std::vector<cluster::Tombstone> PlacementMember::Destroyed() const {
+std::vector<cluster::Tombstone> PlacementMember::DestroyedReplicas() const {
   MutexLock lock(mutex_);
   return destroyed_;
 }

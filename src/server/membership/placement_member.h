@@ -48,7 +48,7 @@ class PlacementMember {
   // Call with each new cluster map.
   void OnMap(cluster::ClusterMapPtr map);
   // The latest map's tombstones for placement members on this node whose data has been deleted.
-  std::vector<cluster::Tombstone> Destroyed() const;
+  std::vector<cluster::Tombstone> DestroyedReplicas() const;
 
  private:
   Status StartMember(ReplicaId replica, std::vector<cluster::NodeInfo> initial_members);

@@ -26,17 +26,18 @@ constexpr std::chrono::milliseconds kSurveyRetryDelay{200};
 // Long enough for a node that has just started to fall back to its cached map.
 constexpr std::chrono::seconds kSurveyTimeMax{15};
 
-// Calls ask(node, deadline, done) for all nodes at once, and returns the successful responses.
-template <typename Response, typename Ask>
-std::map<NodeId, Response> AskNodes(const std::vector<cluster::NodeInfo>& nodes, Duration timeout,
-                                    Ask ask) {
+// Invokes call(node, deadline, done) for all nodes in parallel, and returns the successful
+// responses.
+template <typename Response, typename Call>
+std::map<NodeId, Response> CallNodes(const std::vector<cluster::NodeInfo>& nodes, Duration timeout,
+                                     Call call) {
   const Deadline deadline = SystemClock().Now() + timeout;
   std::map<NodeId, std::future<StatusOr<Response>>> pending;
   for (const cluster::NodeInfo& node : nodes) {
     const auto promise = std::make_shared<std::promise<StatusOr<Response>>>();
     pending[node.node] = promise->get_future();
-    ask(node, deadline,
-        [promise](StatusOr<Response> response) { promise->set_value(std::move(response)); });
+    call(node, deadline,
+         [promise](StatusOr<Response> response) { promise->set_value(std::move(response)); });
   }
   std::map<NodeId, Response> responses;
   for (auto& [node, future] : pending) {
@@ -47,10 +48,10 @@ std::map<NodeId, Response> AskNodes(const std::vector<cluster::NodeInfo>& nodes,
   return responses;
 }
 
-std::map<NodeId, cluster::ClusterMapPtr> AskForMaps(const std::vector<cluster::NodeInfo>& nodes,
-                                                    uint64_t known_version, Duration timeout,
-                                                    cluster::PeerChannels* channels) {
-  return AskNodes<cluster::ClusterMapPtr>(
+std::map<NodeId, cluster::ClusterMapPtr> FetchMaps(const std::vector<cluster::NodeInfo>& nodes,
+                                                   uint64_t known_version, Duration timeout,
+                                                   cluster::PeerChannels* channels) {
+  return CallNodes<cluster::ClusterMapPtr>(
       nodes, timeout, [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
         cluster::FetchNewerMap(channels, node, known_version, deadline, std::move(done));
       });
@@ -80,7 +81,7 @@ void ConsultNodes(const Identity& identity, cluster::PeerChannels* channels,
   while (!AreLostNodesRemoved(*survey) && SystemClock().Now() < deadline) {
     const std::vector<cluster::NodeInfo> nodes = placement::UnconsultedNodes(*survey);
     if (nodes.empty()) return;
-    const auto maps = AskForMaps(nodes, 0, kSurveyCallTimeout, channels);
+    const auto maps = FetchMaps(nodes, 0, kSurveyCallTimeout, channels);
     for (const auto& [node, map] : maps) {
       survey->consulted.insert(node);
       KeepNewer(map, identity, &survey->newest);
@@ -92,7 +93,7 @@ void ConsultNodes(const Identity& identity, cluster::PeerChannels* channels,
 void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoverySurvey* survey) {
   std::vector<cluster::NodeInfo> nodes = survey->newest->nodes;
   std::erase_if(nodes, [&](const auto& info) { return !survey->lost.contains(info.node); });
-  const auto hellos = AskNodes<cluster::ProcessHello>(
+  const auto hellos = CallNodes<cluster::ProcessHello>(
       nodes, kSurveyCallTimeout, [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
         cluster::FetchHello(channels, node.addresses.internal, deadline, std::move(done),
                             {.store = node.store});
@@ -185,7 +186,7 @@ cluster::ClusterMapPtr FetchNewestMap(const Identity& identity, cluster::Cluster
   std::vector<cluster::NodeInfo> nodes = NodesOf(identity.known_nodes());
   std::erase_if(nodes, [&](const cluster::NodeInfo& info) { return info.node == identity.node; });
   const uint64_t version = known == nullptr ? 0 : known->version;
-  for (const auto& [node, map] : AskForMaps(nodes, version, kStartupPollTimeout, channels)) {
+  for (const auto& [node, map] : FetchMaps(nodes, version, kStartupPollTimeout, channels)) {
     KeepNewer(map, identity, &known);
   }
   return known;

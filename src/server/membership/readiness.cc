@@ -143,12 +143,12 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
     // A sole voter replays its log before the node starts serving.
     if (voters.includes_self ? voters.count == 1 : !NeedsRepair(group, status, self_)) continue;
     const bool has_leader = group.leader.has_value();
-    const TimePoint last_led =
+    const TimePoint last_had_leader =
         has_leader || !recovering_.has_value() ? now : recovering_->at(group.group);
-    recovering[group.group] = last_led;
+    recovering[group.group] = last_had_leader;
     if (was_ready_ && !has_leader) continue;
     if (voters.includes_self) {
-      if (!voters.has_quorum() || now - last_led > kLeaderlessMax) continue;
+      if (!voters.has_quorum() || now - last_had_leader > kLeaderlessMax) continue;
       probes.push_back({group.group, self_, group.epoch.version});
     } else if (voters.has_quorum()) {
       reasons.push_back(fmt::format("{} is being re-replicated", NameOf(group.group)));

@@ -150,8 +150,8 @@ void Column::FindBy(const MatchValues& match, Found* found) const {
   if (match.kind == MatchValues::Kind::kExcept) return FindExcept(match, found);
   for (const std::string& text : match.strings) {
     if (!ChargeWork(work::kLookup)) return;
-    const auto having = strings_.find(text);
-    if (having != strings_.end()) found->numbers |= having->second;
+    const auto entry = strings_.find(text);
+    if (entry != strings_.end()) found->numbers |= entry->second;
     if (!match.compares_uuids) continue;
     const auto variants = uuid_variants_.find(text);
     if (variants != uuid_variants_.end()) found->numbers |= variants->second;
@@ -164,7 +164,7 @@ void Column::FindBy(const MatchValues& match, Found* found) const {
       AddEqual(integers_, static_cast<int64_t>(value), &found->numbers);
     }
   }
-  if (match.boolean.has_value()) found->numbers |= having(*match.boolean);
+  if (match.boolean.has_value()) found->numbers |= boolean_versions(*match.boolean);
 }
 
 void Column::FindExcept(const MatchValues& match, Found* found) const {

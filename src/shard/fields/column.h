@@ -57,7 +57,7 @@ class Column {
   const OrderedValues<uint64_t>& large_integers() const { return large_integers_; }
   const OrderedValues<double>& doubles() const { return doubles_; }
   const OrderedValues<int64_t>& times() const { return times_; }
-  const VersionSet& having(bool value) const { return booleans_[value ? 1 : 0]; }
+  const VersionSet& boolean_versions(bool value) const { return booleans_[value ? 1 : 0]; }
   // Returns the number of entries. A value shared by several points may be counted more than once.
   size_t value_count() const {
     return strings_.size() + integers_.size() + large_integers_.size() + doubles_.size() +

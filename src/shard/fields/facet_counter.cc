@@ -13,13 +13,13 @@
 
 namespace vectron::shard {
 
-bool FacetCounter::IsBefore(const Counted& a, const Counted& b) {
+bool FacetCounter::IsBefore(const ValueCount& a, const ValueCount& b) {
   return a.second != b.second ? a.second > b.second : a.first < b.first;
 }
 
-size_t FacetCounter::BytesOf(const Counted& value_count) {
+size_t FacetCounter::BytesOf(const ValueCount& value_count) {
   const auto* const text = std::get_if<std::string>(&value_count.first);
-  return sizeof(Counted) + (text == nullptr ? 0 : text->size());
+  return sizeof(ValueCount) + (text == nullptr ? 0 : text->size());
 }
 
 template <typename Value>
@@ -28,7 +28,7 @@ Status FacetCounter::Add(const Value& value, uint64_t count) {
   const bool is_full = limit_ != 0 && top_counts_.size() == limit_;
   // Most values are less frequent than those kept, so avoid copying them.
   if (is_full && count < top_counts_.front().second) return OkStatus();
-  Counted value_count(AggregationValue(value), count);
+  ValueCount value_count(AggregationValue(value), count);
   if (is_full) {
     if (!IsBefore(value_count, top_counts_.front())) return OkStatus();
     std::pop_heap(top_counts_.begin(), top_counts_.end(), IsBefore);
@@ -86,13 +86,13 @@ Status FacetCounter::Count(const Column& column, const Column::VersionSet& selec
   VECTRON_RETURN_IF_ERROR(CountIntegers(column.integers(), selected));
   VECTRON_RETURN_IF_ERROR(CountIntegers(column.large_integers(), selected));
   for (const bool truth : {false, true}) {
-    const Column::VersionSet& versions = column.having(truth);
+    const Column::VersionSet& versions = column.boolean_versions(truth);
     VECTRON_RETURN_IF_ERROR(Add(truth, versions.and_cardinality(selected)));
   }
   return OkStatus();
 }
 
-std::vector<FacetCounter::Counted> FacetCounter::Take() {
+std::vector<FacetCounter::ValueCount> FacetCounter::Take() {
   std::sort(top_counts_.begin(), top_counts_.end(), IsBefore);
   return std::move(top_counts_);
 }

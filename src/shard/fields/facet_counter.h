@@ -18,7 +18,7 @@ namespace vectron::shard {
 // Not thread-safe. The column must not be modified during Count.
 class FacetCounter {
  public:
-  using Counted = std::pair<AggregationValue, uint64_t>;
+  using ValueCount = std::pair<AggregationValue, uint64_t>;
 
   // Keeps `aggregation.limit` values, or all of them if the limit is 0.
   FacetCounter(const FieldAggregation& aggregation, size_t bytes_max)
@@ -28,11 +28,11 @@ class FacetCounter {
   // budget runs out.
   Status Count(const Column& column, const Column::VersionSet& selected);
   // Returns the values most frequent first, with ties broken by value.
-  std::vector<Counted> Take();
+  std::vector<ValueCount> Take();
 
  private:
-  static bool IsBefore(const Counted& a, const Counted& b);
-  static size_t BytesOf(const Counted& value_count);
+  static bool IsBefore(const ValueCount& a, const ValueCount& b);
+  static size_t BytesOf(const ValueCount& value_count);
 
   template <typename Value>
   Status Add(const Value& value, uint64_t count);
@@ -44,7 +44,8 @@ class FacetCounter {
   const bool merges_uuids_;
   const size_t bytes_max_;
   size_t bytes_ = 0;
-  std::vector<Counted> top_counts_;  // With a limit, a heap with the least frequent value on top.
+  std::vector<ValueCount>
+      top_counts_;  // With a limit, a heap with the least frequent value on top.
 };
 
 }  // namespace vectron::shard

@@ -45,7 +45,7 @@ using Numbers = std::array<uint64_t, 5>;
 std::string EncodeInfo(const IdSetInfo& info) {
   const Numbers numbers = {info.generation, info.revision, info.count, info.low, info.high};
   std::string value(reinterpret_cast<const char*>(numbers.data()), sizeof(numbers));
-  return value += info.taken_from;
+  return value += info.renamed_from;
 }
 
 StatusOr<IdSetInfo> DecodeInfo(std::string_view value, const std::string& dir) {
@@ -90,8 +90,8 @@ class Stage {
         if (before.has_value()) return Alter(change, *before, rejection);
         *rejection = IdSetNotFound(change.name);
         return 0;
-      case ChangeIdSet::Kind::kTake:
-        return Take(change, before, rejection);
+      case ChangeIdSet::Kind::kRename:
+        return Rename(change, before, rejection);
       case ChangeIdSet::Kind::kDelete:
         if (!before.has_value()) return 0;
         Drop(*before);
@@ -172,25 +172,25 @@ class Stage {
     if (!rejection->ok() || keys.empty()) return 0;
     IdSetInfo after = before;
     after.revision = index_.value();
-    after.taken_from.clear();
+    after.renamed_from.clear();
     for (const std::string& key : keys) is_add ? PutId(key, &after) : DeleteId(key, &after);
     SetInfo(change.name, before, after);
     return keys.size();
   }
 
-  StatusOr<uint64_t> Take(const ChangeIdSet& change, const std::optional<IdSetInfo>& before,
-                          Status* rejection) {
+  StatusOr<uint64_t> Rename(const ChangeIdSet& change, const std::optional<IdSetInfo>& before,
+                            Status* rejection) {
     VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> source, reader_.Find(change.source));
     if (!source.has_value()) {
       // The request may be a retry for another shard that this shard has already applied.
-      const bool is_done = before.has_value() && before->taken_from == change.source;
+      const bool is_done = before.has_value() && before->renamed_from == change.source;
       if (!is_done) *rejection = IdSetNotFound(change.source);
       return 0;
     }
     if (before.has_value()) Drop(*before);
     IdSetInfo after = *source;
     after.revision = index_.value();
-    after.taken_from = change.source;
+    after.renamed_from = change.source;
     SetInfo(change.source, source, std::nullopt);
     SetInfo(change.name, before, after);
     return after.count;

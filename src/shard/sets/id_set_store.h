@@ -32,7 +32,7 @@ struct IdSetInfo {
   // The contribution of the set's ids to the shard's StateHash.
   uint64_t low = 0;
   uint64_t high = 0;
-  std::string taken_from = {};  // The source set, if the last change was a kTake.
+  std::string renamed_from = {};  // The source set, if the last change was a kRename.
 
   bool operator==(const IdSetInfo&) const = default;
 };

@@ -98,22 +98,22 @@ TEST_F(IdSetTest, MissingSetIsAnError) {
   }
   EXPECT_TRUE(IsIdSetNotFound(Change("nobody", Kind::kAdd, Numbers(1, 2)).status()));
   EXPECT_TRUE(IsIdSetNotFound(Change("nobody", Kind::kRemove).status()));
-  EXPECT_TRUE(IsIdSetNotFound(Change("a", Kind::kTake, {}, "nobody").status()));
+  EXPECT_TRUE(IsIdSetNotFound(Change("a", Kind::kRename, {}, "nobody").status()));
   EXPECT_EQ(*Change("nobody", Kind::kDelete), 0u);
   EXPECT_TRUE(IsIdSetNotFound(shard_->Scroll({.id_set = "nobody"}, {}).status()));
   EXPECT_TRUE(IsIdSetNotFound(shard_->Aggregate({IdSetAggregation{"nobody"}}).status()));
 }
 
-TEST_F(IdSetTest, TakeReplacesSetAtomicallyAndIsIdempotent) {
+TEST_F(IdSetTest, RenameReplacesSetAtomicallyAndIsIdempotent) {
   PutPoints(1, 9);
   ASSERT_TRUE(Change("team", Kind::kReplace, Numbers(1, 3)).ok());
   ASSERT_TRUE(Change("next", Kind::kReplace, Numbers(3, 4)).ok());
   ASSERT_TRUE(Change("next", Kind::kAdd, Numbers(5, 9)).ok());
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 3u);
-  EXPECT_EQ(*Change("team", Kind::kTake, {}, "next"), 7u);
+  EXPECT_EQ(*Change("team", Kind::kRename, {}, "next"), 7u);
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 7u);
   EXPECT_TRUE(IsIdSetNotFound(shard_->Count(InSet("must", "next")).status()));
-  EXPECT_EQ(*Change("team", Kind::kTake, {}, "next"), 0u);
+  EXPECT_EQ(*Change("team", Kind::kRename, {}, "next"), 0u);
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 7u);
   ExpectEqualToModel();
 }
@@ -170,9 +170,9 @@ TEST_F(IdSetTest, RandomWritesMatchModel) {
       if (random_.Below(2) == 0) {
         const auto kind = static_cast<Kind>(1 + random_.Below(5));
         ChangeIdSet change{random_name(), kind, {}, {}};
-        if (kind == Kind::kTake) change.source = random_name();
-        if (kind == Kind::kTake && change.source == change.name) continue;
-        if (kind != Kind::kTake && kind != Kind::kDelete) change.ids = random_ids();
+        if (kind == Kind::kRename) change.source = random_name();
+        if (kind == Kind::kRename && change.source == change.name) continue;
+        if (kind != Kind::kRename && kind != Kind::kDelete) change.ids = random_ids();
         ops.emplace_back(std::move(change));
       } else if (random_.Below(3) == 0) {
         ops.emplace_back(DeletePoints{random_ids()});

@@ -130,7 +130,7 @@ struct ModelWriter {
   StatusOr<uint64_t> operator()(const ChangeIdSet& op) const {
     using Kind = ChangeIdSet::Kind;
     if (op.kind == Kind::kDelete) return id_sets->erase(op.name);
-    if (op.kind == Kind::kTake) {
+    if (op.kind == Kind::kRename) {
       const auto source = id_sets->extract(op.source);
       if (source.empty()) return IdSetNotFound(op.source);
       (*id_sets)[op.name] = source.mapped();

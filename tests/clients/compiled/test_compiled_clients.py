@@ -18,7 +18,9 @@ def test_client(language, shared_server, tmp_path):
     command = [part.format(**address) for part in COMMANDS[language]]
     assert shutil.which(command[0]), f"{command[0]} is not installed"
     directory = shutil.copytree(pathlib.Path(__file__).parent / language, tmp_path / language)
-    done = subprocess.run(
+    completed = subprocess.run(
         command, cwd=directory, timeout=900, capture_output=True, text=True, check=False
     )
-    assert done.returncode == 0 and "all checks passed" in done.stdout, done.stdout + done.stderr
+    assert completed.returncode == 0 and "all checks passed" in completed.stdout, (
+        completed.stdout + completed.stderr
+    )

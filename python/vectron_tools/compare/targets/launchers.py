@@ -19,13 +19,13 @@ def vectron(binary, cell):
             for i in range(count)
         ]
     internal = free_addresses(len(members))
-    founders = ",".join(internal[:3])
+    initial_peers = ",".join(internal[:3])
     for (name, roles, flags), address in zip(members, internal):
         node = Node(name, roles, *free_addresses(2))
         command = [binary, "serve", "--data-dir=data", f"--internal-listen={address}", *flags]
         command += [f"--http-listen={node.http}", f"--grpc-listen={node.grpc}"]
         if len(members) > 1:
-            command += ["--peers" if "control" in roles else "--join", founders]
+            command += ["--peers" if "control" in roles else "--join", initial_peers]
         yield ProcessSpec(node, command, "/readyz")
 
 

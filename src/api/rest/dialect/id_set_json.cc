@@ -14,7 +14,7 @@ StatusOr<ChangeIdSet> ParsePutIdSet(std::string name, std::string_view body) {
     if (key != "ids" && key != "rename_from") return json->UnknownField(key);
     ++members;
     if (key == "ids") return ReadPointIds(json, &change.ids);
-    change.kind = ChangeIdSet::Kind::kTake;
+    change.kind = ChangeIdSet::Kind::kRename;
     return json->ReadString(&change.source);
   }));
   if (members == 1) return change;

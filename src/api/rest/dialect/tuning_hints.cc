@@ -86,8 +86,8 @@ Status CheckHintType(std::string_view name, std::string_view value) {
   return expect(RawUint(value).has_value(), "a non-negative integer");
 }
 
-// Whether the response has this value without a hint, which then replaces an earlier hint.
-bool IsShownAnyway(std::string_view name, std::string_view value) {
+// Whether responses report this value even without a stored hint. An earlier hint is then removed.
+bool IsReportedWithoutHint(std::string_view name, std::string_view value) {
   const uint64_t number = RawUint(value).value_or(0);
   if (name == "m") return number >= kHnswMMin && number <= kHnswMMax;
   if (name == "ef_construct") return number <= kEfConstructionMax;
@@ -162,7 +162,7 @@ class HintCollector {
   }
 
   Status Hint(const std::string& prefix, const std::string& name, std::string_view value) {
-    const bool is_removed = IsShownAnyway(name, value);
+    const bool is_removed = IsReportedWithoutHint(name, value);
     if (!is_removed) VECTRON_RETURN_IF_ERROR(CheckHintType(name, value));
     patch_->Key(prefix + name).Raw(is_removed ? "null" : value);
     return OkStatus();

@@ -50,7 +50,7 @@ class HttpServerTest : public ::testing::Test {
     const HttpRequest& request = exchange->request();
     if (request.target == "/throw") throw std::runtime_error("the handler threw");
     if (request.target == "/drop") return;
-    if (request.target == "/keep") {
+    if (request.target == "/defer") {
       MutexLock lock(mutex_);
       deferred_.push_back(exchange);
       deferred_changed_.NotifyAll();
@@ -64,7 +64,7 @@ class HttpServerTest : public ::testing::Test {
                        .body = request.method + " " + request.target + " " + request.body});
   }
 
-  HttpExchangePtr TakeKept() {
+  HttpExchangePtr WaitForDeferred() {
     MutexLock lock(mutex_);
     while (deferred_.empty()) deferred_changed_.Wait(mutex_);
     HttpExchangePtr exchange = deferred_.back();
@@ -85,7 +85,7 @@ HttpServerOptions StreamingOptions() {
   HttpServerOptions options;
   options.body_bytes_max = 1000;
   options.streams_body = [](std::string_view, std::string_view target) {
-    return target == "/keep";
+    return target == "/defer";
   };
   return options;
 }
@@ -96,7 +96,7 @@ TEST_F(HttpServerTest, StreamsBodiesInPieces) {
   std::string body;
   for (int i = 0; body.size() < (5 << 20); ++i) body += std::to_string(i);
   Thread handler("echo", ThreadPriority::kNormal, [&] {
-    const HttpExchangePtr exchange = TakeKept();
+    const HttpExchangePtr exchange = WaitForDeferred();
     std::vector<std::string> pieces;
     do {
       pieces.push_back(exchange->ReadBody().value_or(""));
@@ -105,7 +105,7 @@ TEST_F(HttpServerTest, StreamsBodiesInPieces) {
     exchange->Respond({.streamed_bytes = body.size()});
     for (const std::string& piece : pieces) EXPECT_TRUE(exchange->WriteBody(piece).ok());
   });
-  EXPECT_TRUE(client->Do("POST", "/keep", body).body == body);
+  EXPECT_TRUE(client->Do("POST", "/defer", body).body == body);
   handler.Join();
   EXPECT_EQ(client->Do("POST", "/next", "a").body, "POST /next a");
   EXPECT_EQ(client->Do("POST", "/other", std::string(1001, 'x')).status, 413);
@@ -113,28 +113,28 @@ TEST_F(HttpServerTest, StreamsBodiesInPieces) {
 
 TEST_F(HttpServerTest, RejectsACompressedStreamedBody) {
   Start(StreamingOptions());
-  EXPECT_EQ(Connect()->Do("PUT", "/keep", "abc", "Content-Encoding: gzip\r\n").status, 415);
+  EXPECT_EQ(Connect()->Do("PUT", "/defer", "abc", "Content-Encoding: gzip\r\n").status, 415);
 }
 
 TEST_F(HttpServerTest, InterruptedStreamsFailOnBothSides) {
   Start(StreamingOptions());
-  const std::string head = "POST /keep HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999999\r\n\r\n";
+  const std::string head = "POST /defer HTTP/1.1\r\nHost: h\r\nContent-Length: 99999999999\r\n\r\n";
   auto client = Connect();
   client->Send(head + "part");
   client->ShutdownWrite();
-  EXPECT_EQ(ReasonOf(TakeKept()->ReadBody().status()), Reason::kCancelled);
+  EXPECT_EQ(ReasonOf(WaitForDeferred()->ReadBody().status()), Reason::kCancelled);
   EXPECT_EQ(client->Read().status, 400);
 
   // The unread body must not be taken for the next request.
   client = Connect();
   client->Send(head + MakeRequest("GET", "/smuggled", ""));
-  TakeKept()->Respond({.status = 404});
+  WaitForDeferred()->Respond({.status = 404});
   EXPECT_EQ(client->Read().status, 404);
   EXPECT_TRUE(client->IsClosed());
 
   client = Connect();
-  client->Send(MakeRequest("GET", "/keep", ""));
-  HttpExchangePtr exchange = TakeKept();
+  client->Send(MakeRequest("GET", "/defer", ""));
+  HttpExchangePtr exchange = WaitForDeferred();
   exchange->Respond({.streamed_bytes = 10});
   EXPECT_TRUE(exchange->WriteBody("half.").ok());
   exchange.reset();
@@ -259,8 +259,8 @@ TEST_F(HttpServerTest, RejectsOversizedBodyWithReadableError) {
 TEST_F(HttpServerTest, LimitsTotalSizeOfBufferedBodies) {
   Start({.body_bytes_max = 1 << 20, .bodies_bytes_max = 1 << 20});
   auto first = Connect();
-  ASSERT_TRUE(first->Send(MakeRequest("PUT", "/keep", std::string(600 << 10, 'x'))));
-  const HttpExchangePtr deferred = TakeKept();
+  ASSERT_TRUE(first->Send(MakeRequest("PUT", "/defer", std::string(600 << 10, 'x'))));
+  const HttpExchangePtr deferred = WaitForDeferred();
   EXPECT_EQ(Connect()->Do("PUT", "/second", std::string(600 << 10, 'x')).status, 429);
   deferred->Respond({.body = "done"});
   EXPECT_EQ(first->Read().body, "done");
@@ -482,9 +482,9 @@ TEST_F(HttpServerTest, Returns500WhenHandlerThrowsOrDropsRequest) {
 TEST_F(HttpServerTest, AcceptsResponsesFromOtherThreads) {
   Start();
   auto client = Connect();
-  ASSERT_TRUE(client->Send(MakeRequest("GET", "/keep", "")));
-  HttpExchangePtr deferred = TakeKept();
-  Thread thread("answers", ThreadPriority::kNormal, [&] {
+  ASSERT_TRUE(client->Send(MakeRequest("GET", "/defer", "")));
+  HttpExchangePtr deferred = WaitForDeferred();
+  Thread thread("responder", ThreadPriority::kNormal, [&] {
     deferred->Respond({.body = "first"});
     deferred->Respond({.body = "second"});
   });
@@ -496,8 +496,8 @@ TEST_F(HttpServerTest, AcceptsResponsesFromOtherThreads) {
 TEST_F(HttpServerTest, SurvivesDisconnectBeforeResponse) {
   Start();
   auto client = Connect();
-  ASSERT_TRUE(client->Send(MakeRequest("GET", "/keep", "")));
-  const HttpExchangePtr deferred = TakeKept();
+  ASSERT_TRUE(client->Send(MakeRequest("GET", "/defer", "")));
+  const HttpExchangePtr deferred = WaitForDeferred();
   client.reset();
   deferred->Respond({.body = std::string(1 << 20, 'x')});
   EXPECT_EQ(Connect()->Do("GET", "/ok").status, 200);
@@ -506,11 +506,11 @@ TEST_F(HttpServerTest, SurvivesDisconnectBeforeResponse) {
 TEST_F(HttpServerTest, DetectsClientDisconnect) {
   Start();
   auto closing_client = Connect();
-  closing_client->Send(MakeRequest("PUT", "/keep", "x") + "\r\n");
-  const HttpExchangePtr abandoned = TakeKept();
+  closing_client->Send(MakeRequest("PUT", "/defer", "x") + "\r\n");
+  const HttpExchangePtr abandoned = WaitForDeferred();
   auto open_client = Connect();
-  open_client->Send(MakeRequest("GET", "/keep", ""));
-  const HttpExchangePtr waiting = TakeKept();
+  open_client->Send(MakeRequest("GET", "/defer", ""));
+  const HttpExchangePtr waiting = WaitForDeferred();
   EXPECT_FALSE(*abandoned->client_gone());
   closing_client.reset();
   const TimePoint until = SystemClock().Now() + std::chrono::seconds(10);
@@ -532,9 +532,9 @@ TEST_F(HttpServerTest, StopLetsRequestsFinish) {
   auto busy = Connect();
   auto idle = Connect();
   ASSERT_EQ(idle->Do("GET", "/").status, 200);
-  ASSERT_TRUE(busy->Send(MakeRequest("GET", "/keep", "")));
-  const HttpExchangePtr deferred = TakeKept();
-  Thread stopper("stops", ThreadPriority::kNormal, [&] { server_->Stop(); });
+  ASSERT_TRUE(busy->Send(MakeRequest("GET", "/defer", "")));
+  const HttpExchangePtr deferred = WaitForDeferred();
+  Thread stopper("stopper", ThreadPriority::kNormal, [&] { server_->Stop(); });
   EXPECT_TRUE(idle->IsClosed());
   deferred->Respond({.body = "finished"});
   const auto response = busy->Read();
@@ -567,7 +567,7 @@ TEST_F(HttpServerTest, StopWaitsOnlyForCompleteRequests) {
   ASSERT_TRUE(late->Send("GET /late HTTP/1.1\r\n"));
   SleepUntil(SystemClock().Now() + milliseconds(50));
   const TimePoint begin = SystemClock().Now();
-  Thread stopper("stops", ThreadPriority::kNormal, [&] { server_->Stop(); });
+  Thread stopper("stopper", ThreadPriority::kNormal, [&] { server_->Stop(); });
   SleepUntil(begin + milliseconds(20));
   ASSERT_TRUE(late->Send("Host: x\r\n\r\n"));
   EXPECT_EQ(late->Read().body, "GET /late ");
@@ -578,8 +578,8 @@ TEST_F(HttpServerTest, StopWaitsOnlyForCompleteRequests) {
 TEST_F(HttpServerTest, StopGivesUpAfterDrainTimeout) {
   Start({.drain_timeout = milliseconds(50)});
   auto busy = Connect();
-  ASSERT_TRUE(busy->Send(MakeRequest("GET", "/keep", "")));
-  const HttpExchangePtr deferred = TakeKept();
+  ASSERT_TRUE(busy->Send(MakeRequest("GET", "/defer", "")));
+  const HttpExchangePtr deferred = WaitForDeferred();
   server_->Stop();
   EXPECT_TRUE(busy->IsClosed());
   deferred->Respond({.body = "too late"});

@@ -267,10 +267,10 @@ StatusOr<uint64_t> FakeGateway::ChangeSet(Collection* collection, const ChangeId
     sets[change.name] = {change.ids.begin(), change.ids.end()};
     return sets[change.name].size();
   }
-  const bool is_take = change.kind == Kind::kTake;
-  const std::string& required_set = is_take ? change.source : change.name;
+  const bool is_rename = change.kind == Kind::kRename;
+  const std::string& required_set = is_rename ? change.source : change.name;
   if (!sets.contains(required_set)) return IdSetNotFound(required_set);
-  if (is_take) {
+  if (is_rename) {
     sets[change.name] = sets.extract(change.source).mapped();
     return sets[change.name].size();
   }

@@ -116,15 +116,15 @@ bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   if (!AcceptsCalls()) return false;
   constexpr uint8_t kName = NGHTTP2_NV_FLAG_NO_COPY_NAME;
   // These values are long-lived too.
-  constexpr uint8_t kKept = kName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
+  constexpr uint8_t kNoCopy = kName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
   const ClientCall::Options& options = call->options_;
   absl::InlinedVector<nghttp2_nv, 8> headers = {
-      Header(":method", "POST", kKept),       Header(":scheme", scheme_, kKept),
-      Header(":path", options.method, kName), Header(":authority", authority_, kKept),
-      Header("te", "trailers", kKept),        Header("content-type", "application/grpc", kKept),
+      Header(":method", "POST", kNoCopy),     Header(":scheme", scheme_, kNoCopy),
+      Header(":path", options.method, kName), Header(":authority", authority_, kNoCopy),
+      Header("te", "trailers", kNoCopy),      Header("content-type", "application/grpc", kNoCopy),
   };
   if (!options.cluster_id.empty()) {
-    headers.push_back(Header(kClusterHeader, options.cluster_id, kKept));
+    headers.push_back(Header(kClusterHeader, options.cluster_id, kNoCopy));
   }
   std::string timeout;
   if (options.timeout.has_value()) {
