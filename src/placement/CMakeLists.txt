@@ -13,8 +13,6 @@ vectron_library(vectron_placement
     cluster_view.cc
     command_codec.cc
     driver.cc
-    driver_maintenance.cc
-    driver_requests.cc
     fenced_change.cc
     fencing.cc
     group_client.cc
@@ -26,6 +24,7 @@ vectron_library(vectron_placement
     admin_commands.cc
     pending_changes.cc
     placement.cc
+    placement_metrics.cc
     recovery.cc
     scheduler.cc
   DEPS vectron_model vectron_consensus

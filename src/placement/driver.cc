@@ -9,12 +9,43 @@
 #include "base/check.h"
 #include "base/logging.h"
 #include "base/random.h"
+#include "consensus/membership_plan.h"
+#include "placement/admin_commands.h"
+#include "placement/cluster_status.h"
+#include "placement/labels.h"
 
 namespace vectron::placement {
 namespace {
 
 constexpr std::chrono::seconds kInitTimeout{5};
 constexpr std::chrono::milliseconds kReadyRetryDelay{50};
+
+constexpr std::chrono::milliseconds kStartPeriod{10};  // until the cluster is initialized
+constexpr std::chrono::milliseconds kMaintenancePeriod{250};
+constexpr std::chrono::milliseconds kBusyPeriod{50};  // during a membership change
+// The wakeup delay batches changes that arrive together. The scheduler also runs periodically,
+// because liveness changes with time alone.
+constexpr std::chrono::milliseconds kWakeupDelay{10};
+constexpr std::chrono::milliseconds kSchedulePeriod{1000};
+constexpr std::chrono::seconds kUpdateTimeout{5};
+constexpr std::chrono::seconds kPauseMin{2};
+// Bounds how long a placement membership change waits for replicas to catch up. They may be dead,
+// and the catalog may specify others by then.
+constexpr std::chrono::seconds kStepTimeout{3};
+constexpr std::chrono::milliseconds kStepDelay{200};  // after a failed step
+// A member without a leader for this long, which exceeds an election, expects no map updates.
+constexpr std::chrono::seconds kLeaderlessMax{2};
+
+constexpr std::chrono::milliseconds kRetryDelay{20};
+// A new leader receives a heartbeat from every live node within this time.
+constexpr std::chrono::seconds kNewLeaderGracePeriod{3};
+// How long rebalancing leaves a shard alone after an operator has moved it.
+constexpr std::chrono::hours kPinTime{1};
+constexpr std::chrono::minutes kTransferTimeMax{1};
+// How long a metadata change waits for the fence of a shard that has a leader.
+constexpr std::chrono::seconds kFenceTimeMax{10};
+// How long a new node may take to respond at its advertised address.
+constexpr std::chrono::seconds kVerifyAddressTimeout{2};
 
 std::string MakeClusterId(Random* random) {
   return fmt::format("{:016x}{:016x}", random->Next(), random->Next());
@@ -29,13 +60,63 @@ std::vector<consensus::Member> InitialRaftMembers(const PlacementOptions& option
   return members;
 }
 
+Status ValidateRegistration(const cluster::RegisterRequest& request) {
+  const cluster::NodeAddresses& addresses = request.addresses;
+  for (const std::string* address : {&addresses.internal, &addresses.http, &addresses.grpc}) {
+    if (address->size() <= cluster::kAddressBytesMax) continue;
+    return MakeError(Reason::kLimitExceeded,
+                     fmt::format("a node's address has {} bytes, the limit is {}", address->size(),
+                                 cluster::kAddressBytesMax));
+  }
+  return ValidateLabels(request.labels);
+}
+
+// The default for a collection created without a factor. Draining workers count, because a drain is
+// usually temporary and the factor is permanent.
+uint32_t DefaultReplicationFactor(const Catalog& catalog) {
+  const auto workers =
+      std::count_if(catalog.nodes.begin(), catalog.nodes.end(), [](const auto& node) {
+        return node.second.roles.worker && node.second.state != cluster::NodeState::kRemoved;
+      });
+  return workers >= 3 ? 3 : 1;
+}
+
+// Whether most workers that are presumed alive have sent a heartbeat. One that has not may have
+// failed together with the previous leader.
+bool AreMostWorkersConfirmedAlive(const ClusterView& view) {
+  size_t confirmed_count = 0;
+  size_t alive = 0;
+  for (const ClusterView::Node& node : view.nodes()) {
+    if (!node.AcceptsReplicas(/*for_placement=*/false)) continue;
+    ++alive;
+    confirmed_count += node.confirmed_alive ? 1 : 0;
+  }
+  return 2 * confirmed_count > alive || alive == 0;
+}
+
+// Returns the other node that has the request's internal address, or null.
+const cluster::NodeInfo* FindAddressHolder(const cluster::RegisterRequest& request,
+                                           const Catalog& catalog) {
+  if (request.addresses.internal.empty()) return nullptr;
+  for (const auto& [node, info] : catalog.nodes) {
+    if (info.state == cluster::NodeState::kRemoved) continue;
+    if (info.addresses.internal != request.addresses.internal) continue;
+    const bool is_self =
+        request.store == StoreId() ? info.node == request.node : info.store == request.store;
+    // The node registered before store ids existed.
+    const bool is_adopted = info.store == StoreId() && info.node == request.node;
+    if (!is_self && !is_adopted) return &info;
+  }
+  return nullptr;
+}
+
 }  // namespace
 
 Driver::Driver(const PlacementOptions& options, const PlacementEnvironment& environment)
     : options_(options),
       environment_(environment),
       scheduler_options_{.replicas_per_worker_max = options.replicas_per_worker_max},
-      gauges_(environment.metrics),
+      metrics_(environment.metrics),
       liveness_(options.worker_alive_timeout),
       timers_("placement", *environment.clock),
       watchers_(std::make_shared<MapWatchers>(&timers_, options.watcher_count_max)) {}
@@ -129,6 +210,612 @@ void Driver::OnReady() {
   watchers_->Publish(map);
   VECTRON_LOG_INFO("placement: cluster {}, map version {}, {} collections", map->cluster_id,
                    map->version, map->collections.size());
+}
+
+void Driver::ScheduleMaintenance(Duration delay) {
+  timers_.RunAfter(delay, [weak = weak_from_this()] {
+    const std::shared_ptr<Driver> self = weak.lock();
+    if (self != nullptr) self->RunMaintenance();
+  });
+}
+
+void Driver::RunMaintenance() {
+  const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(kPlacementGroup);
+  CheckWatchers(group);
+  const bool is_leader = CheckLeader().ok() && group.ok();
+  bool is_settled = true;
+  if (is_leader && machine_->Current()->cluster_id.empty()) {
+    InitializeCluster();
+  } else if (is_leader) {
+    is_settled = ReconcileMembers(*group);
+    bool is_due = false;
+    {
+      MutexLock lock(mutex_);
+      is_due = Now() >= next_schedule_;
+    }
+    if (is_due) RunSchedulerIfCaughtUp();
+    AbortAbandonedChanges();
+  }
+  CompletePending();
+  UpdateMetrics(is_leader);
+  ScheduleMaintenance(!ready_ ? kStartPeriod : is_settled ? kMaintenancePeriod : kBusyPeriod);
+}
+
+void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
+  if (!group.ok() || group->is_removed) {
+    return watchers_->SetError(
+        MakeError(Reason::kUnavailable, "this node is no longer a member of the placement group"));
+  }
+  if (!group->health.ok()) return watchers_->SetError(group->health);
+  if (group->is_stalled) {
+    return watchers_->SetError(
+        MakeError(Reason::kUnavailable, "the disk of this placement member is full or stalled"));
+  }
+  if (group->leader.has_value() && ready_) leader_last_seen_ = Now();
+  const bool is_leaderless = Now() - leader_last_seen_ > kLeaderlessMax;
+  watchers_->SetError(is_leaderless
+                          ? MakeError(Reason::kUnavailable,
+                                      "this placement member has no leader or has not caught up")
+                          : OkStatus());
+}
+
+// Calls from different threads are serialized. Otherwise a stale status could be processed after a
+// newer one and look like a leadership change, which would reset all liveness state.
+Status Driver::CheckLeader() {
+  MutexLock in_order(leadership_mutex_);
+  const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(kPlacementGroup);
+  if (!group.ok()) return group.status();
+  MutexLock lock(mutex_);
+  if (!group->is_leader) {
+    leadership_.reset();
+    if (!group->leader.has_value()) return NotLeader(kPlacementGroup, std::nullopt);
+    return NotLeader(kPlacementGroup, group->leader->node);
+  }
+  // Maintenance calls this continuously, so a long gap means that the process was suspended.
+  const Duration gap = Now() - std::exchange(last_leader_check_, Now());
+  if (gap > kPauseMin) liveness_.OnPause(gap);
+  if (!leadership_.has_value() || leadership_->term != group->term) {
+    leadership_ = Leadership{group->term, Now()};
+    liveness_.Reset(Now());
+    lags_ = {};
+    pins_.clear();
+    transfers_.clear();
+    next_schedule_ = Now();
+  }
+  return OkStatus();
+}
+
+void Driver::WakeScheduler() {
+  if (wakeup_pending_.exchange(true)) return;
+  timers_.RunAfter(kWakeupDelay, [weak = weak_from_this()] {
+    const std::shared_ptr<Driver> self = weak.lock();
+    if (self == nullptr) return;
+    self->wakeup_pending_ = false;
+    if (self->CheckLeader().ok()) self->RunSchedulerIfCaughtUp();
+  });
+}
+
+void Driver::RunSchedulerIfCaughtUp() {
+  std::optional<Term> behind;
+  {
+    MutexLock lock(mutex_);
+    if (!leadership_.has_value()) return;
+    if (!leadership_->has_caught_up) behind = leadership_->term;
+  }
+  // Decisions based on a stale catalog could undo newer ones.
+  if (behind.has_value()) return CatchUp(*behind);
+  RunScheduler();
+}
+
+void Driver::CatchUp(Term term) {
+  if (catching_up_.exchange(true)) return;
+  client_->Read(Now() + kUpdateTimeout, [self = shared_from_this(),
+                                         term](const StatusOr<CatalogPtr>& catalog) {
+    self->catching_up_ = false;
+    if (!catalog.ok()) return;  // maintenance retries
+    {
+      MutexLock lock(self->mutex_);
+      const bool is_same_term = self->leadership_.has_value() && self->leadership_->term == term;
+      if (is_same_term) self->leadership_->has_caught_up = true;
+    }
+    self->WakeScheduler();
+  });
+}
+
+bool Driver::ReconcileMembers(const consensus::GroupStatus& group) {
+  const CatalogPtr catalog = machine_->Current();
+  std::vector<consensus::Member> desired;
+  for (const cluster::ShardReplica& replica : catalog->placement.replicas) {
+    if (replica.state == cluster::ReplicaState::kLeaving) continue;
+    desired.push_back({replica.replica, replica.node, false});
+  }
+  const bool has_desired_members = HasMembers(group, desired);
+  bool has_changed = false;
+  bool is_step_due = false;
+  {
+    MutexLock lock(mutex_);
+    if (!leadership_.has_value() || leadership_->term != group.term) return false;
+    if (!leadership_->has_caught_up) return false;
+    const uint64_t reached = has_desired_members ? catalog->placement.conf_version : 0;
+    has_changed = std::exchange(leadership_->conf_version, reached) != reached;
+    is_step_due = Now() >= leadership_->next_step;
+  }
+  if (has_changed) WakeScheduler();
+  if (has_desired_members) return true;
+  auto next = NextMembers(group, desired);
+  if (next.has_value() && is_step_due)
+    ProposeMembershipChange({*std::move(next), group.members_index});
+  return false;
+}
+
+void Driver::ProposeMembershipChange(consensus::MembershipChange change) {
+  if (changing_members_.exchange(true)) return;
+  environment_.host->ChangeMembers(kPlacementGroup, std::move(change), Now() + kStepTimeout,
+                                   [self = shared_from_this()](const StatusOr<LogIndex>& index) {
+                                     self->changing_members_ = false;
+                                     if (index.ok()) return;
+                                     VECTRON_LOG_DEBUG("placement: membership change failed: {}",
+                                                       index.status().ToString());
+                                     MutexLock lock(self->mutex_);
+                                     if (self->leadership_.has_value())
+                                       self->leadership_->next_step = self->Now() + kStepDelay;
+                                   });
+}
+
+ClusterView Driver::MakeView(const Catalog& catalog) const {
+  PlacementLeadership leadership{options_.node, {}, 0, machine_->AppliedIndex()};
+  if (leadership_.has_value()) {
+    leadership.term = leadership_->term;
+    leadership.conf_version = leadership_->conf_version;
+  }
+  return ClusterView(catalog, liveness_, Now(), leadership,
+                     {.repair_after = options_.repair_after});
+}
+
+std::vector<Pin> Driver::Pins() {
+  const TimePoint now = Now();
+  std::erase_if(pins_, [&](const auto& entry) { return entry.second.until <= now; });
+  std::vector<Pin> pins;
+  for (const auto& [shard, entry] : pins_) {
+    pins.push_back({shard, now < entry.leader_until ? entry.leader : NodeId()});
+  }
+  return pins;
+}
+
+void Driver::RunScheduler() {
+  if (updating_.exchange(true)) {
+    rerun_scheduler_ = true;
+    return;
+  }
+  rerun_scheduler_ = false;
+  const CatalogPtr catalog = machine_->Current();
+  UpdateReplicas update;
+  std::optional<ReplicaId> next_leader;
+  {
+    MutexLock lock(mutex_);
+    next_schedule_ = Now() + kSchedulePeriod;
+    const ClusterView view = MakeView(*catalog);
+    Plan plan = MakePlan(view, scheduler_options_, Pins());
+    transfers_.clear();
+    for (const auto& [node, transfer] : plan.transfers) transfers_[node].push_back(transfer);
+    lags_.Update(view, Now());
+    metrics_.UpdateShards(view, plan, lags_.Longest(Now()));
+    update = std::move(plan.update);
+    next_leader = plan.placement_leader;
+  }
+  if (next_leader.has_value()) environment_.host->TransferLeadership(kPlacementGroup, *next_leader);
+  if (update.empty()) {
+    updating_ = false;
+    return;
+  }
+  client_->Change(
+      WithTimestamp(std::move(update)), Now() + kUpdateTimeout,
+      [self = shared_from_this(), map_version = catalog->map_version](
+          const StatusOr<CommandResult>& result) { self->OnUpdated(map_version, result); });
+}
+
+void Driver::OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& result) {
+  updating_ = false;
+  if (!result.ok()) {
+    VECTRON_LOG_DEBUG("placement: replica update failed: {}", result.status().ToString());
+  }
+  // An update that changed the map may unblock further changes.
+  const bool has_updates = result.ok() && result->map_version > known_version;
+  if (rerun_scheduler_ || has_updates) WakeScheduler();
+}
+
+void Driver::CompletePending() {
+  PendingChanges::Completions completions;
+  {
+    MutexLock lock(mutex_);
+    if (pending_.size() == 0) return;
+    // Read under the lock, so that the catalog is as new as every waiting change.
+    completions = pending_.Collect(*machine_->Current(), liveness_, Now());
+    if (!leadership_.has_value()) {
+      // Heartbeats now go to the new leader, so redirect the callers there.
+      const auto failed = pending_.FailFences(NotLeader(kPlacementGroup, std::nullopt));
+      completions.insert(completions.end(), failed.begin(), failed.end());
+    }
+  }
+  for (const std::function<void()>& respond : completions) respond();
+}
+
+// Aborting a live change between two of its steps is harmless: it restarts.
+void Driver::AbortAbandonedChanges() {
+  AbortChanges abort;
+  {
+    MutexLock lock(mutex_);
+    abort.fences = pending_.AbandonedFences(*machine_->Current());
+  }
+  if (abort.fences.empty() || aborting_.exchange(true)) return;
+  client_->Change(WithTimestamp(std::move(abort)), Now() + kUpdateTimeout,
+                  [self = shared_from_this()](const auto&) { self->aborting_ = false; });
+}
+
+void Driver::UpdateMetrics(bool is_leader) {
+  const CatalogPtr catalog = machine_->Current();
+  const size_t watcher_count = watchers_->count();
+  MutexLock lock(mutex_);
+  metrics_.Update(*catalog, watcher_count, is_leader ? &liveness_ : nullptr, Now());
+}
+
+bool Driver::IsNewLeader() const {
+  return leadership_.has_value() && Now() < leadership_->since + kNewLeaderGracePeriod;
+}
+
+Status Driver::RejectIfBusy() {
+  if (stopped_) return MakeError(Reason::kShuttingDown, "placement is shutting down");
+  MutexLock lock(mutex_);
+  if (pending_.size() < options_.change_count_max) return OkStatus();
+  return MakeError(Reason::kOverloaded,
+                   fmt::format("too many cluster changes in flight ({})", pending_.size()),
+                   {{"retry_after_ms", "1000"}});
+}
+
+void Driver::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
+                              Callback<cluster::CollectionInfo> done) {
+  Status status = ValidateCollectionConfig(settings.config);
+  if (status.ok()) status = RejectIfBusy();
+  if (!status.ok()) return done(std::move(status));
+  BeginCreation(std::make_shared<CreateCall>(
+      CreateCall{std::move(settings), deadline, Responder(std::move(done))}));
+}
+
+void Driver::BeginCreation(const std::shared_ptr<CreateCall>& call) {
+  client_->Read(call->deadline,
+                [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
+                  if (!catalog.ok()) return call->respond(catalog.status());
+                  self->PlanCreation(call, *catalog);
+                });
+}
+
+void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const CatalogPtr& catalog) {
+  const auto existing = catalog->collections.find(call->settings.config.name);
+  if (existing != catalog->collections.end()) {
+    return call->respond(CollectionExists(call->settings.config, existing->second.config));
+  }
+  const Status leader = CheckLeader();  // only the leader tracks liveness
+  if (!leader.ok()) return call->respond(leader);
+  if (catalog->collections.size() >= options_.collection_count_max) {
+    return call->respond(MakeError(
+        Reason::kLimitExceeded, fmt::format("the cluster has reached its limit of {} collections",
+                                            catalog->collections.size())));
+  }
+  CollectionConfig config = call->settings.config;
+  if (config.replication_factor == 0) {
+    config.replication_factor = options_.default_replication_factor;
+  }
+  if (config.replication_factor == 0) {
+    config.replication_factor = DefaultReplicationFactor(*catalog);
+  }
+  StatusOr<std::vector<std::vector<NodeId>>> placements;
+  bool is_early = Now() + kRetryDelay < call->deadline;
+  {
+    MutexLock lock(mutex_);
+    const ClusterView view = MakeView(*catalog);
+    is_early = is_early && IsNewLeader() && !AreMostWorkersConfirmedAlive(view);
+    if (!is_early) placements = PlanCollection(config, view, scheduler_options_);
+  }
+  if (is_early) {
+    timers_.RunAfter(kRetryDelay, [self = shared_from_this(), call] { self->BeginCreation(call); });
+    return;
+  }
+  if (!placements.ok()) return call->respond(placements.status());
+  auto body = vectron::placement::CreateCollection{std::move(config), *std::move(placements),
+                                                   call->settings.attributes};
+  client_->Change(WithTimestamp(std::move(body)), call->deadline,
+                  [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
+                    self->OnCreated(call, result);
+                  });
+}
+
+void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
+                       const StatusOr<CommandResult>& result) {
+  if (ReasonOf(result.status()) == Reason::kStaleEpoch && Now() < call->deadline) {
+    // A chosen worker was drained or removed concurrently; plan again.
+    return BeginCreation(call);
+  }
+  if (!result.ok()) return call->respond(result.status());
+  auto respond = [call](StatusOr<cluster::CollectionInfo> info) {
+    // SHUTTING_DOWN would claim that nothing was done, and the retry would get COLLECTION_EXISTS.
+    if (ReasonOf(info.status()) == Reason::kShuttingDown) {
+      info = MakeError(Reason::kOutcomeUnknown,
+                       "the collection was created, but placement stopped before it was ready");
+    }
+    call->respond(std::move(info));
+  };
+  {
+    MutexLock lock(mutex_);
+    pending_.AddCreation(call->settings.config.name, CollectionId(result->id), call->deadline,
+                         std::move(respond));
+  }
+  timers_.RunAt(call->deadline, [self = shared_from_this()] { self->CompletePending(); });
+  CompletePending();
+}
+
+void Driver::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
+  Status status = ValidateCollectionName(name);
+  if (status.ok()) status = RejectIfBusy();
+  if (!status.ok()) return done(std::move(status));
+  auto respond = std::make_shared<Responder<bool>>(std::move(done));
+  client_->Read(deadline, [self = shared_from_this(), respond, name = std::move(name),
+                           deadline](const StatusOr<CatalogPtr>& catalog) {
+    if (!catalog.ok()) return (*respond)(catalog.status());
+    if (!(*catalog)->collections.contains(name)) return (*respond)(false);
+    const Status leader = self->CheckLeader();  // only the leader sees fence reports
+    if (!leader.ok()) return (*respond)(leader);
+    self->CommitFenced(vectron::placement::DropCollection{name}, **catalog, FenceMode::kAbort,
+                       deadline, [respond](const StatusOr<CommandResult>& result) {
+                         if (!result.ok()) return (*respond)(result.status());
+                         (*respond)(result->id != 0);
+                       });
+  });
+}
+
+void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, FenceMode mode,
+                          Deadline deadline, Callback<CommandResult> done) {
+  // Leave time to commit, or to report the failure.
+  const Deadline latest = Now() + (deadline - Now()) / 4 * 3;
+  const Duration wait_max = mode == FenceMode::kForce ? options_.fence_timeout : kFenceTimeMax;
+  auto await_fences = [self = shared_from_this(), mode, latest, wait_max](
+                          FenceScopes scopes, Callback<FenceVersions> enforced) {
+    const Deadline until = std::min<Deadline>(latest, self->Now() + wait_max);
+    {
+      MutexLock lock(self->mutex_);
+      if (!self->stopped_) {
+        self->pending_.AddFences(std::move(scopes), mode,
+                                 self->Now() + self->options_.fence_timeout, until,
+                                 std::exchange(enforced, nullptr));
+      }
+    }
+    if (enforced) return enforced(MakeError(Reason::kShuttingDown, "placement is shutting down"));
+    self->timers_.RunAt(until, [self] { self->CompletePending(); });
+    self->CompletePending();
+  };
+  std::make_shared<FencedChange>(
+      FencedChange::Environment{environment_.clock, client_, std::move(await_fences)},
+      WithTimestamp(std::move(body)), deadline, std::move(done))
+      ->Start(catalog);
+}
+
+void Driver::GetMap(Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
+  client_->Read(deadline, [self = shared_from_this(), respond = Responder(std::move(done))](
+                              const StatusOr<CatalogPtr>& catalog) mutable {
+    if (!catalog.ok()) return respond(catalog.status());
+    respond(self->machine_->Map());  // at least as new as `catalog`
+  });
+}
+
+void Driver::WatchMap(uint64_t known_version, Deadline deadline,
+                      Callback<cluster::ClusterMapPtr> done) {
+  watchers_->Watch(known_version, deadline, std::move(done));
+}
+
+void Driver::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
+                           Callback<uint64_t> done) {
+  const Status status = RejectIfBusy();
+  if (!status.ok()) return done(status);
+  StartAdminCommand(std::make_shared<ChangeCall>(
+      ChangeCall{std::move(change), deadline, Responder(std::move(done))}));
+}
+
+void Driver::StartAdminCommand(const std::shared_ptr<ChangeCall>& call) {
+  client_->Read(call->deadline,
+                [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
+                  if (!catalog.ok()) return call->respond(catalog.status());
+                  self->ExecuteAdminCommand(call, **catalog);
+                });
+}
+
+void Driver::ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const Catalog& catalog) {
+  const Status leader = CheckLeader();
+  if (!leader.ok()) return call->respond(leader);
+  StatusOr<AdminPlan> admin_plan;
+  bool is_new_leader = false;
+  {
+    MutexLock lock(mutex_);
+    admin_plan = PlanAdminCommand(call->change, MakeView(catalog));
+    is_new_leader = IsNewLeader();
+  }
+  if (!admin_plan.ok()) {
+    // The workers may not have reported to the new leader yet.
+    const bool may_change = ReasonOf(admin_plan.status()) == Reason::kUnavailable && is_new_leader;
+    return may_change ? RetryAdminCommand(call, admin_plan.status())
+                      : call->respond(admin_plan.status());
+  }
+  if (!admin_plan->command.has_value())
+    return OnAdminCommandApplied(call, admin_plan->pin, catalog.map_version);
+  const bool must_change =
+      std::holds_alternative<UpdateReplicas>(*admin_plan->command) ||
+      std::holds_alternative<vectron::placement::DropCollection>(*admin_plan->command);
+  const bool is_forced = std::holds_alternative<cluster::ForceDropCollection>(call->change) ||
+                         std::holds_alternative<cluster::ForceChangeAliases>(call->change);
+  const FenceMode mode = is_forced ? FenceMode::kForce : FenceMode::kAbort;
+  CommitFenced(*std::move(admin_plan->command), catalog, mode, call->deadline,
+               [self = shared_from_this(), call, must_change,
+                pin = admin_plan->pin](const StatusOr<CommandResult>& result) {
+                 const bool is_stale = ReasonOf(result.status()) == Reason::kStaleEpoch ||
+                                       (result.ok() && must_change && result->id == 0);
+                 if (is_stale) {
+                   return self->RetryAdminCommand(
+                       call, MakeError(Reason::kUnavailable,
+                                       "the command conflicted with concurrent cluster changes"));
+                 }
+                 if (!result.ok()) return call->respond(result.status());
+                 self->OnAdminCommandApplied(call, pin, result->map_version);
+               });
+}
+
+void Driver::RetryAdminCommand(const std::shared_ptr<ChangeCall>& call, const Status& error) {
+  if (Now() + kRetryDelay >= call->deadline) return call->respond(error);
+  timers_.RunAfter(kRetryDelay,
+                   [self = shared_from_this(), call] { self->StartAdminCommand(call); });
+}
+
+void Driver::OnAdminCommandApplied(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
+                                   uint64_t map_version) {
+  const bool is_transfer = pin.has_value() && pin->leader != NodeId();
+  const Deadline until = std::min(call->deadline, Now() + kTransferTimeMax);
+  if (pin.has_value()) {
+    MutexLock lock(mutex_);
+    pins_[pin->shard] = {pin->leader, until, Now() + kPinTime};
+    if (is_transfer) {
+      pending_.AddTransfer(pin->shard, pin->leader, until,
+                           [call](const auto& version) { call->respond(version); });
+    }
+  }
+  WakeScheduler();
+  if (!is_transfer) return call->respond(map_version);
+  timers_.RunAt(until, [self = shared_from_this()] { self->CompletePending(); });
+  CompletePending();
+}
+
+void Driver::Register(cluster::RegisterRequest request, Deadline deadline,
+                      Callback<cluster::RegisterResponse> done) {
+  const Status status = ValidateRegistration(request);
+  if (!status.ok()) return done(status);
+  auto call = std::make_shared<RegisterCall>(
+      RegisterCall{std::move(request), deadline, Responder(std::move(done))});
+  client_->Read(deadline, [self = shared_from_this(), call](const StatusOr<CatalogPtr>& catalog) {
+    if (!catalog.ok()) return call->respond(catalog.status());
+    const cluster::RegisterRequest& request = call->request;
+    const bool is_new = request.node == NodeId() && !request.addresses.internal.empty();
+    if (is_new && self->environment_.fetch_store_id && self->CheckLeader().ok()) {
+      return self->VerifyAddress(call);
+    }
+    self->Admit(call, **catalog);
+  });
+}
+
+void Driver::VerifyAddress(const std::shared_ptr<RegisterCall>& call) {
+  environment_.fetch_store_id(
+      call->request.addresses.internal, std::min(call->deadline, Now() + kVerifyAddressTimeout),
+      [self = shared_from_this(), call](const StatusOr<StoreId>& store) {
+        const CatalogPtr catalog = self->machine_->Current();
+        // If the address is taken, Admit produces a more specific error.
+        const bool is_known = FindAddressHolder(call->request, *catalog) != nullptr;
+        if (is_known || (store.ok() && *store == call->request.store)) {
+          return self->Admit(call, *catalog);
+        }
+        // Not retryable, because other placement members would get the same result.
+        call->respond(
+            Internal(fmt::format("placement (node {}) cannot reach this node at {}: {}. Set "
+                                 "--advertise to an address that the other nodes can reach",
+                                 self->options_.node.value(), call->request.addresses.internal,
+                                 store.ok() ? "a different node responds at that address"
+                                            : std::string(store.status().message()))));
+      });
+}
+
+void Driver::Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog) {
+  const Status leader = CheckLeader();
+  if (!leader.ok()) return call->respond(leader);
+  const cluster::RegisterRequest& request = call->request;
+  RegisterNode body{request.Node(), request.cluster_id};
+  body.generation = request.generation;
+  if (const cluster::NodeInfo* holder = FindAddressHolder(request, catalog)) {
+    const Status displaced = Displace(*holder, catalog, &body);
+    if (!displaced.ok()) return call->respond(displaced);
+  }
+  client_->Change(
+      WithTimestamp(std::move(body)), call->deadline,
+      [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
+        if (!result.ok()) return call->respond(result.status());
+        const NodeId node(result->id);
+        if (self->CheckLeader().ok()) {
+          MutexLock lock(self->mutex_);
+          self->liveness_.OnRegister(node, self->Now());
+        }
+        call->respond(cluster::RegisterResponse{node, self->machine_->Current()->cluster_id});
+      });
+}
+
+Status Driver::Displace(const cluster::NodeInfo& holder, const Catalog& catalog,
+                        RegisterNode* command) {
+  MutexLock lock(mutex_);
+  if (holder.node == options_.node || liveness_.IsAlive(holder.node, Now())) {
+    const auto timeout = std::chrono::ceil<std::chrono::seconds>(options_.worker_alive_timeout);
+    return MakeError(Reason::kUnavailable,
+                     fmt::format("address {} is in use by live node {}: use a different address, "
+                                 "or stop that node and retry after {} s",
+                                 holder.addresses.internal, holder.node.value(), timeout.count()));
+  }
+  command->displaced_node = holder.node;
+  // The node may have been started with the wrong directory by mistake. Do not remove the old node
+  // if its data is still needed.
+  const bool is_new = command->info.node == NodeId();
+  command->remove_displaced = is_new && CheckSafeToRemove(MakeView(catalog), holder.node).ok();
+  return OkStatus();
+}
+
+void Driver::Heartbeat(const cluster::HeartbeatRequest& request,
+                       Callback<cluster::HeartbeatResponse> done) {
+  if (stopped_) return done(MakeError(Reason::kShuttingDown, "placement is shutting down"));
+  const Status leader = CheckLeader();
+  if (!leader.ok()) return done(leader);
+  const CatalogPtr catalog = machine_->Current();
+  const auto node = catalog->nodes.find(request.node);
+  if (node == catalog->nodes.end()) {
+    if (!ready_) {
+      return done(MakeError(Reason::kUnavailable, "this placement member has not caught up yet"));
+    }
+    return done(InvalidArgument(fmt::format("node {} is not registered", request.node.value())));
+  }
+  if (node->second.state == cluster::NodeState::kRemoved) {
+    return done(InvalidArgument(
+        fmt::format("node {} was permanently removed from this cluster", request.node.value())));
+  }
+  const Status supported = CheckSupports("this node", request.versions, catalog->cluster_version,
+                                         Reason::kInvalidArgument);
+  if (!supported.ok()) return done(supported);
+  cluster::HeartbeatResponse response{catalog->map_version};
+  bool has_updates = false;
+  {
+    MutexLock lock(mutex_);
+    has_updates = liveness_.OnHeartbeat(request, Now());
+    const auto transfers = transfers_.find(request.node);
+    if (transfers != transfers_.end()) response.transfers = transfers->second;
+  }
+  CompletePending();
+  if (has_updates) WakeScheduler();
+  done(std::move(response));
+}
+
+void Driver::GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
+  client_->Read(deadline, [self = shared_from_this(), respond = Responder(std::move(done))](
+                              const StatusOr<CatalogPtr>& catalog) mutable {
+    if (!catalog.ok()) return respond(catalog.status());
+    const Status leader = self->CheckLeader();
+    if (!leader.ok()) return respond(leader);
+    cluster::ClusterStatus status;
+    {
+      MutexLock lock(self->mutex_);
+      const ClusterView view = self->MakeView(**catalog);
+      const Plan plan = MakePlan(view, self->scheduler_options_, self->Pins());
+      status = DescribeCluster(view, plan, self->liveness_, self->lags_, self->Now());
+    }
+    respond(std::move(status));
+  });
 }
 
 }  // namespace vectron::placement

@@ -19,16 +19,13 @@
 #include "placement/map_watchers.h"
 #include "placement/pending_changes.h"
 #include "placement/placement.h"
+#include "placement/placement_metrics.h"
 #include "placement/scheduler.h"
 
 namespace vectron::placement {
 
 // The implementation of Placement; see placement.h for the contract. Callbacks hold it by
 // shared_ptr, so a late response from the Raft host is safe.
-//
-//   driver.cc              startup, shutdown and cluster initialization
-//   driver_maintenance.cc  background tasks: placement group membership, scheduling
-//   driver_requests.cc     request handlers
 class Driver : public std::enable_shared_from_this<Driver> {
  public:
   Driver(const PlacementOptions& options, const PlacementEnvironment& environment);
@@ -65,22 +62,6 @@ class Driver : public std::enable_shared_from_this<Driver> {
     Responder<cluster::RegisterResponse> respond;
   };
 
-  // Exported at /metrics.
-  struct Gauges {
-    explicit Gauges(MetricsRegistry* registry);
-
-    prometheus::Gauge& is_leader;
-    prometheus::Gauge& map_version;
-    prometheus::Gauge& collections;
-    prometheus::Gauge& workers;
-    prometheus::Gauge& workers_alive;
-    prometheus::Gauge& watchers;
-    prometheus::Gauge& shards_leaderless;
-    prometheus::Gauge& replicas_missing;
-    prometheus::Gauge& lag_seconds;
-    prometheus::Gauge& changes;
-  };
-
   // State of this node's current term as the placement leader.
   struct Leadership {
     Term term;
@@ -102,13 +83,13 @@ class Driver : public std::enable_shared_from_this<Driver> {
     return {environment_.clock->WallTimeMs(), std::move(body)};
   }
 
-  // driver.cc
+  // Startup.
   void InitializeCluster();
   // Reads the catalog until that succeeds. Maps are published only from then on.
   void AwaitReady();
   void OnReady();
 
-  // driver_maintenance.cc
+  // Background tasks: placement group membership and scheduling.
   void ScheduleMaintenance(Duration delay);
   void RunMaintenance();
   // Fails the map watchers if this member no longer receives updates, so that they switch to
@@ -130,12 +111,11 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void CompletePending();
   // Clears the marks that failed changes and earlier leaders left behind.
   void AbortAbandonedChanges();
-  void UpdateGauges(bool is_leader);
-  void UpdateShardGauges(const ClusterView& view, const Plan& plan, Duration lag);
+  void UpdateMetrics(bool is_leader);
   ClusterView MakeView(const Catalog& catalog) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   std::vector<Pin> Pins() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
-  // driver_requests.cc
+  // Requests from gateways, workers and operators.
   Status RejectIfBusy();
   // Whether leadership is so recent that workers may not have reported yet.
   bool IsNewLeader() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -161,7 +141,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   const PlacementOptions options_;
   const PlacementEnvironment environment_;
   const SchedulerOptions scheduler_options_;
-  Gauges gauges_;
+  PlacementMetrics metrics_;
   std::string cluster_id_;  // used if this node initializes the cluster
 
   std::shared_ptr<CatalogMachine> machine_;

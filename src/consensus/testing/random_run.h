@@ -88,7 +88,7 @@ class RandomRun {
                  const StatusOr<consensus::Applied>& result);
   void Read();
 
-  // random_run_faults.cc
+  // Injected faults and admin operations.
   enum class Kind {
     kCrash,
     kIsolate,

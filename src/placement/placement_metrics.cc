@@ -1,0 +1,80 @@
+#include "placement/placement_metrics.h"
+
+#include <algorithm>
+#include <chrono>
+
+namespace vectron::placement {
+namespace {
+
+prometheus::Gauge& MakeGauge(MetricsRegistry* registry, const char* name, const char* help) {
+  return prometheus::BuildGauge().Name(name).Help(help).Register(*registry).Add({});
+}
+
+}  // namespace
+
+PlacementMetrics::PlacementMetrics(MetricsRegistry* registry)
+    : is_leader_(MakeGauge(registry, "vectron_placement_leader",
+                           "1 if this node is the leader of the placement group")),
+      map_version_(MakeGauge(registry, "vectron_placement_map_version",
+                             "Version of the cluster map on this node")),
+      collections_(
+          MakeGauge(registry, "vectron_placement_collections", "Collections in the catalog")),
+      workers_(MakeGauge(registry, "vectron_placement_workers",
+                         "Workers in the catalog, excluding removed ones")),
+      workers_alive_(MakeGauge(registry, "vectron_placement_workers_alive",
+                               "Workers with a recent heartbeat; 0 on followers")),
+      watchers_(MakeGauge(registry, "vectron_placement_map_watchers",
+                          "Calls waiting for a newer cluster map")),
+      shards_leaderless_(MakeGauge(registry, "vectron_placement_shards_without_leader",
+                                   "Shards without a reported leader; 0 on followers")),
+      replicas_missing_(
+          MakeGauge(registry, "vectron_placement_replicas_missing",
+                    "Desired shard replicas that are missing or not live; 0 on followers")),
+      lag_seconds_(
+          MakeGauge(registry, "vectron_placement_replica_lag_seconds",
+                    "Longest time that any shard replica has been missing an entry applied "
+                    "by its leader; 0 on followers")),
+      changes_(MakeGauge(registry, "vectron_placement_changes",
+                         "Groups with a membership change in progress; 0 on followers")) {}
+
+void PlacementMetrics::Update(const Catalog& catalog, size_t watcher_count,
+                              const Liveness* liveness, TimePoint now) {
+  const bool is_leader = liveness != nullptr;
+  is_leader_.Set(is_leader ? 1 : 0);
+  map_version_.Set(static_cast<double>(catalog.map_version));
+  collections_.Set(static_cast<double>(catalog.collections.size()));
+  watchers_.Set(static_cast<double>(watcher_count));
+  if (!is_leader) {
+    shards_leaderless_.Set(0);
+    replicas_missing_.Set(0);
+    lag_seconds_.Set(0);
+    changes_.Set(0);
+  }
+  size_t workers = 0;
+  size_t alive = 0;
+  for (const auto& [node, info] : catalog.nodes) {
+    if (!info.roles.worker || info.state == cluster::NodeState::kRemoved) continue;
+    ++workers;
+    if (is_leader && liveness->IsAlive(node, now)) ++alive;
+  }
+  workers_.Set(static_cast<double>(workers));
+  workers_alive_.Set(static_cast<double>(alive));
+}
+
+void PlacementMetrics::UpdateShards(const ClusterView& view, const Plan& plan, Duration lag) {
+  size_t leaderless = 0;
+  size_t missing = 0;
+  size_t change_count = plan.update.changes.size();
+  for (const ClusterView::Group& group : view.groups()) {
+    change_count += group.is_changing() ? 1 : 0;
+    if (group.is_placement()) continue;
+    leaderless += group.leader.has_value() ? 0 : 1;
+    missing += group.size - std::min<size_t>(group.size, group.live_voter_count());
+  }
+  shards_leaderless_.Set(static_cast<double>(leaderless));
+  replicas_missing_.Set(static_cast<double>(missing));
+  lag_seconds_.Set(std::chrono::duration<double>(lag).count());
+  changes_.Set(static_cast<double>(change_count));
+}
+
+}  // namespace vectron::placement

@@ -1,0 +1,39 @@
+#pragma once
+
+#include <cstddef>
+
+#include "base/clock.h"
+#include "base/metrics.h"
+#include "placement/catalog.h"
+#include "placement/cluster_view.h"
+#include "placement/liveness.h"
+#include "placement/scheduler.h"
+
+namespace vectron::placement {
+
+// The gauges that a placement member exports at /metrics. Those derived from heartbeats are 0 on
+// followers. Thread-safe. The registry must outlive this object.
+class PlacementMetrics {
+ public:
+  explicit PlacementMetrics(MetricsRegistry* registry);
+
+  // Call periodically. `liveness` is null unless this member is the leader.
+  void Update(const Catalog& catalog, size_t watcher_count, const Liveness* liveness,
+              TimePoint now);
+  // Call on the leader after each scheduler run. `lag` is the longest lag of any replica.
+  void UpdateShards(const ClusterView& view, const Plan& plan, Duration lag);
+
+ private:
+  prometheus::Gauge& is_leader_;
+  prometheus::Gauge& map_version_;
+  prometheus::Gauge& collections_;
+  prometheus::Gauge& workers_;
+  prometheus::Gauge& workers_alive_;
+  prometheus::Gauge& watchers_;
+  prometheus::Gauge& shards_leaderless_;
+  prometheus::Gauge& replicas_missing_;
+  prometheus::Gauge& lag_seconds_;
+  prometheus::Gauge& changes_;
+};
+
+}  // namespace vectron::placement
