@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <poll.h>
 #include <unistd.h>
 
 #include <array>
@@ -33,6 +34,12 @@ Status ReadStatus(const ErrorCode& error) {
 // A handshake record has type 22 (RFC 8446, section 5.1). SSL 2 sets the high bit, and is left for
 // OpenSSL to reject. HTTP/1.1 and HTTP/2 begin with a letter.
 bool MayBeginTls(uint8_t first_byte) { return first_byte == 22 || first_byte >= 0x80; }
+
+// Whether the peer has closed its side, even if its earlier data is still unread.
+bool HasPeerClosed(int socket) {
+  pollfd request{.fd = socket, .events = POLLRDHUP, .revents = 0};
+  return poll(&request, 1, /*timeout=*/0) > 0;
+}
 
 }  // namespace
 
@@ -133,6 +140,12 @@ void Stream::Handshake(const TlsContext* tls, const char* protocol, const std::s
         if (!state->is_open) return;
         if (error) return done(IoStatus(error));
         if (MayBeginTls(state->first_byte)) {
+          // An overloaded server would never catch up if it spent its time on handshakes with
+          // clients that have already timed out.
+          if (HasPeerClosed(state->socket.native_handle())) {
+            return done(MakeError(Reason::kUnavailable,
+                                  "the client closed the connection before the TLS handshake"));
+          }
           return state->RunHandshake(asio::ssl::stream_base::server, std::move(done));
         }
         state->tls.reset();

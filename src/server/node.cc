@@ -228,10 +228,13 @@ cluster::NodeInfo Node::Self() const {
 
 void Node::DiscoverPeers() {
   const TimePoint now = SystemClock().Now();
-  if (now < next_discovery_) return;
+  // Wait for the previous hellos, so that their TLS handshakes cannot pile up on a slow peer.
+  if (now < next_discovery_ || *discovery_count_ > 0) return;
   next_discovery_ = now + kDiscoveryPeriod;
   for (const std::string& address : config_.discovery) {
-    cluster::FetchHello(network_->channels(), address, now + kProbeTimeout, [](const auto&) {});
+    ++*discovery_count_;
+    cluster::FetchHello(network_->channels(), address, now + kProbeTimeout,
+                        [count = discovery_count_](const auto&) { --*count; });
   }
 }
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <chrono>
 #include <memory>
 #include <string>
@@ -176,6 +177,8 @@ class Node {
   cluster::ClusterMapPtr cached_map_;  // the map saved on disk, or null
   TimePoint opened_;
   TimePoint next_discovery_;
+  // Discovery hellos in flight. Shared with their callbacks.
+  const std::shared_ptr<std::atomic<int>> discovery_count_ = std::make_shared<std::atomic<int>>(0);
   std::unique_ptr<consensus::Host> host_;
   std::unique_ptr<LocalStatus> local_status_;
   std::unique_ptr<PlacementMember> placement_;

@@ -51,7 +51,7 @@ struct ClusterJoiner::Responses {
   // The latest hello from each probed address; nullopt while the address does not respond.
   std::map<std::string, std::optional<cluster::ProcessHello>> hellos ABSL_GUARDED_BY(mutex);
   std::map<std::string, Status> errors ABSL_GUARDED_BY(mutex);  // by address
-  int in_flight_count ABSL_GUARDED_BY(mutex) = 0;               // hellos in flight
+  std::set<std::string> in_flight ABSL_GUARDED_BY(mutex);       // addresses with a pending hello
   bool is_registering ABSL_GUARDED_BY(mutex) = false;
   std::optional<StatusOr<cluster::RegisterResponse>> registered ABSL_GUARDED_BY(mutex);
 };
@@ -92,13 +92,15 @@ void ClusterJoiner::SendHellos(const std::vector<std::string>& addresses,
     {
       MutexLock lock(responses_->mutex);
       responses_->hellos.try_emplace(address);
-      ++responses_->in_flight_count;
+      // Each hello needs a new connection. Adding more while a peer is slow would queue TLS
+      // handshakes there faster than it completes them, until every hello times out.
+      if (!responses_->in_flight.insert(address).second) continue;
     }
     cluster::FetchHello(
         environment_.channels, address, now + kHelloTimeout,
         [responses = responses_, address](StatusOr<cluster::ProcessHello> hello) {
           MutexLock lock(responses->mutex);
-          --responses->in_flight_count;
+          responses->in_flight.erase(address);
           responses->errors[address] = hello.status();
           std::optional<cluster::ProcessHello>& response = responses->hellos[address];
           response = hello.ok() ? std::optional(*std::move(hello)) : std::nullopt;
@@ -121,7 +123,7 @@ Status ClusterJoiner::CheckCluster(const Identity& identity) {
     if (hello.has_value()) VECTRON_RETURN_IF_ERROR(CheckPeer(address, *hello, identity));
   }
   // If no node responds, trust the data directory.
-  if (responses_->in_flight_count == 0) return OkStatus();
+  if (responses_->in_flight.empty()) return OkStatus();
   return MakeError(Reason::kUnavailable, "checking that the peers belong to the same cluster");
 }
 

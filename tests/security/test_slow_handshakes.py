@@ -1,0 +1,58 @@
+"""TLS handshakes must not pile up on a busy node, or a secured cluster never forms."""
+
+import contextlib
+import os
+import signal
+import socket
+import ssl
+
+import pytest
+
+from vectron_tools import local_cluster, vectron_process
+
+
+def is_closed_by_peer(connection):
+    connection.setblocking(False)
+    try:
+        while connection.recv(1 << 16):
+            pass
+    except BlockingIOError:
+        return False
+    return True
+
+
+@pytest.mark.parametrize("flag", ["--peers", "--discovery"])
+def test_starting_node_does_not_pile_up_connections_to_a_slow_peer(binary, files, tmp_path, flag):
+    with contextlib.ExitStack() as stack:
+        peer = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
+        peer.settimeout(60)
+        own, absent = (f"127.0.0.1:{port}" for port in local_cluster.free_ports(2))
+        flags = [f"--internal-listen={own}", f"--peers={own},{absent}"]
+        flags += [f"{flag}=127.0.0.1:{peer.getsockname()[1]}"]
+        server = vectron_process.Server(
+            binary, tmp_path / "data", tmp_path / "log", flags, files.environment()
+        )
+        stack.callback(server.kill9)
+        server.spawn()
+        # A probe can time out before its connection is closed, so allow for some overlap.
+        first, *_ = [stack.enter_context(peer.accept()[0]) for _ in range(4)]
+        assert is_closed_by_peer(first)
+
+
+def test_client_that_has_given_up_costs_no_handshake(tls_server):
+    hello = ssl.MemoryBIO()
+    client = ssl.create_default_context().wrap_bio(ssl.MemoryBIO(), hello, server_hostname="a")
+    with contextlib.suppress(ssl.SSLWantReadError):
+        client.do_handshake()
+    with contextlib.ExitStack() as stack:
+        tls_server.process.send_signal(signal.SIGSTOP)
+        try:
+            os.waitpid(tls_server.pid, os.WUNTRACED)
+            address = (tls_server.host, tls_server.http_port)
+            connection = stack.enter_context(socket.create_connection(address, 30))
+            connection.sendall(hello.read())
+            connection.shutdown(socket.SHUT_WR)
+        finally:
+            tls_server.process.send_signal(signal.SIGCONT)
+        with contextlib.suppress(ConnectionResetError):
+            assert connection.recv(1) == b""
