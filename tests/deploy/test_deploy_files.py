@@ -83,7 +83,7 @@ def test_systemd_unit_is_valid_and_hardened(binary, tmp_path):
     check("systemd-analyze", "security", "--offline=true", "--threshold=20", unit)
 
 
-def test_image_files_include_every_library(binary, tmp_path):
+def test_image_files_include_every_library_and_its_license(binary, tmp_path):
     check(DEPLOY / "stage-rootfs", binary, tmp_path)
     root = tmp_path / "system"
     directories = ":".join({str(path.parent) for path in root.rglob("*.so*")})
@@ -99,3 +99,10 @@ def test_image_files_include_every_library(binary, tmp_path):
     # These must stay shared, so that system updates deliver their security fixes.
     for name in ("libssl.so", "libcrypto.so", "libnghttp2.so"):
         assert any(name in path for path in libraries), listing
+    docs = root / "usr/share/doc"
+    # A shared, a static and a header-only library.
+    for package in ("libc6", "librocksdb-dev", "libcli11-dev"):
+        assert "Copyright" in (docs / package / "copyright").read_text()
+        assert f"  {package}: " in (docs / "vectron/THIRD-PARTY").read_text()
+    assert list(docs.glob("vectron/crates/raft-[0-9]*/LICENSE"))
+    assert (root / "usr/share/common-licenses/LGPL-2.1").is_file()
