@@ -1,0 +1,7 @@
+#!/usr/bin/env bash
+# Measures the cost of TLS and of a backup for searches, and the speed of a restore. Prints a table
+# and writes build/bench/security-backup.json.
+#
+#   bench/security-backup.sh DIRECTORY [--rows N] [--binary build/release/vectron]
+set -euo pipefail
+exec "$(dirname "$0")/../scripts/run-tool" bench.security_backup "$@"

@@ -1,0 +1,25 @@
+"""Runs bench/security-backup.sh on a small synthetic data set."""
+
+import json
+import subprocess
+
+from vectron_tools import ROOT, texmex
+
+
+def test_reports_the_three_ratios(binary, tmp_path):
+    rows = [[row % 17, row % 13, row / 7] for row in range(300)]
+    texmex.write_fvecs(tmp_path / "base.fvecs", rows)
+    texmex.write_fvecs(tmp_path / "query.fvecs", rows[:10])
+    command = [ROOT / "bench/security-backup.sh", tmp_path, "--rows=200", "--binary", binary]
+    command += ["--rounds=1", "--backup-rounds=1", "--seconds=0.3", "--out", tmp_path / "out.json"]
+    subprocess.run(command, timeout=300, check=True)
+    result = json.loads((tmp_path / "out.json").read_text())
+    assert result["restore"]["points"] == 200
+    [backup] = result["backup"]
+    assert backup["backup_seconds"] and backup["writes"] > backup["failed_writes"] == 0
+    assert [row["target"] for row in result["table"] if row["target"]] == [
+        ">= 0.85",
+        "<= 2",
+        "0",
+        ">= 10",
+    ]
