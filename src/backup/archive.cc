@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "backup/streams.h"
+#include "base/sha256.h"
 
 namespace vectron::backup {
 namespace {
@@ -156,6 +157,12 @@ class TarReader final : public ByteSource {
   const TarHandle tar_{archive_read_new(), archive_read_free};
 };
 
+// An archive cannot contain its own hash.
+std::string EncodeTarManifest(Manifest manifest) {
+  manifest.archive_sha256.clear();
+  return EncodeManifest(manifest);
+}
+
 StatusOr<Manifest> ReadTarManifest(TarReader* tar) {
   VECTRON_ASSIGN_OR_RETURN(const std::optional<TarReader::Entry> entry, tar->Next());
   if (!entry.has_value() || entry->name != kTarManifestName ||
@@ -164,13 +171,15 @@ StatusOr<Manifest> ReadTarManifest(TarReader* tar) {
         "the archive does not start with a Vectron manifest (Qdrant's format is not supported)");
   }
   VECTRON_ASSIGN_OR_RETURN(const std::string bytes, ReadAll(tar, kManifestBytesMax));
-  return DecodeManifest(bytes);
+  VECTRON_ASSIGN_OR_RETURN(Manifest manifest, DecodeManifest(bytes));
+  manifest.archive_sha256.clear();  // Only a forged archive has one.
+  return manifest;
 }
 
 }  // namespace
 
 uint64_t ArchiveBytes(const Manifest& manifest) {
-  uint64_t bytes = TarEntryBytes(EncodeManifest(manifest).size());
+  uint64_t bytes = TarEntryBytes(EncodeTarManifest(manifest).size());
   for (const BackupFile& file : DistinctFiles(manifest)) bytes += TarEntryBytes(file.size_bytes);
   return bytes + 2 * kTarBlockBytes;  // The end marker.
 }
@@ -179,7 +188,7 @@ Status WriteArchive(const Manifest& manifest, const ArchiveFileOpener& open,
                     const ArchiveSink& sink) {
   TarWriter tar(sink);
   VECTRON_RETURN_IF_ERROR(tar.Open());
-  const std::string encoded = EncodeManifest(manifest);
+  const std::string encoded = EncodeTarManifest(manifest);
   StringSource encoded_source(encoded);
   VECTRON_RETURN_IF_ERROR(tar.Add(kTarManifestName, encoded.size(), &encoded_source));
   for (const BackupFile& file : DistinctFiles(manifest)) {
@@ -187,6 +196,17 @@ Status WriteArchive(const Manifest& manifest, const ArchiveFileOpener& open,
     VECTRON_RETURN_IF_ERROR(tar.Add(TarNameOf(file), file.size_bytes, source.get()));
   }
   return tar.Finish();
+}
+
+StatusOr<std::string> HashArchive(const Manifest& manifest, const ArchiveFileOpener& open,
+                                  const std::function<Status()>& check) {
+  Sha256 hash;
+  const ArchiveSink sink = [&](std::string_view bytes) {
+    hash.Update(bytes);
+    return check();
+  };
+  VECTRON_RETURN_IF_ERROR(WriteArchive(manifest, open, sink));
+  return hash.FinishHex();
 }
 
 StatusOr<std::unique_ptr<BackupImport>> ReadArchive(ByteSource* source,

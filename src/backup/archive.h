@@ -28,6 +28,11 @@ using ArchiveSink = std::function<Status(std::string_view bytes)>;
 Status WriteArchive(const Manifest& manifest, const ArchiveFileOpener& open,
                     const ArchiveSink& sink);
 
+// Returns the SHA-256 of what WriteArchive produces, in hex. Calls `check` for each piece, and
+// stops at its first error.
+StatusOr<std::string> HashArchive(const Manifest& manifest, const ArchiveFileOpener& open,
+                                  const std::function<Status()>& check);
+
 using ArchiveImporter = std::function<StatusOr<std::unique_ptr<BackupImport>>(Manifest)>;
 
 // Reads `source` to its end, and adds the files to the import that `begin` returns for the

@@ -114,6 +114,9 @@ class BackupEngineImpl final : public BackupEngine {
     if (options.backup.name.empty()) options.backup.name = MakeName();
     VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&options.backup));
     if (!options.label.empty()) VECTRON_RETURN_IF_ERROR(ValidateBackupName(options.label));
+    if (options.keep_count > 0 && options.label.empty()) {
+      return InvalidArgument("'keep' needs a label, or it would delete backups made by hand");
+    }
     for (const std::string& name : options.collections) {
       VECTRON_RETURN_IF_ERROR(ValidateCollectionName(name));
     }

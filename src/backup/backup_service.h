@@ -26,8 +26,10 @@ struct CreateOptions {
   std::vector<std::string> collections;  // Names or aliases. Empty means all collections.
   std::string label;                     // Groups the backups that share a retention. May be empty.
   // If nonzero, a successful backup deletes all but the newest `keep_count` backups in the target
-  // that have the same label.
+  // that have the same label, which must not be empty.
   uint32_t keep_count = 0;
+  // Sets Manifest::archive_sha256, which takes one more read of the backup's files.
+  bool hashes_archive = false;
 };
 
 struct RestoreOptions {

@@ -8,6 +8,8 @@
 #include <memory>
 #include <utility>
 
+#include "backup/archive.h"
+
 namespace vectron::backup {
 namespace {
 
@@ -183,6 +185,12 @@ Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
     if (!backup.ok()) return Annotate(backup.status(), fmt::format("collection '{}'", name));
     manifest.collections.push_back(*std::move(backup));
     job->Update([&](JobInfo& info) { info.collections.push_back(name); });
+  }
+  if (options.hashes_archive) {
+    job->SetPhase("computing the checksum");
+    const auto open = [repository](const BackupFile& file) { return repository->OpenFile(file); };
+    const auto check = [job] { return job->Check(); };
+    VECTRON_ASSIGN_OR_RETURN(manifest.archive_sha256, HashArchive(manifest, open, check));
   }
   job->SetPhase("writing the manifest");
   VECTRON_RETURN_IF_ERROR(job->Check());

@@ -116,7 +116,10 @@ StatusOr<CollectionBackup> DecodeCollection(const manifest_pb::Collection& in, S
 StatusOr<Manifest> DecodeManifestPayload(std::string_view payload) {
   manifest_pb::Manifest in;
   VECTRON_RETURN_IF_ERROR(cluster::ParseBounded(payload, &in));
-  Manifest manifest{in.created_at_ms(), in.label(), {}};
+  Manifest manifest{in.created_at_ms(), in.label(), {}, in.archive_sha256()};
+  if (!manifest.archive_sha256.empty() && !IsSha256Hex(manifest.archive_sha256)) {
+    return InvalidArgument("the archive's hash is malformed");
+  }
   if (!manifest.label.empty()) VECTRON_RETURN_IF_ERROR(ValidateBackupName(manifest.label));
   std::set<std::string_view> names;
   SizesByHash sizes;
@@ -155,6 +158,7 @@ std::string EncodeManifest(const Manifest& manifest) {
   manifest_pb::Manifest out;
   out.set_created_at_ms(manifest.created_at_ms);
   out.set_label(manifest.label);
+  out.set_archive_sha256(manifest.archive_sha256);
   for (const CollectionBackup& collection : manifest.collections) {
     EncodeCollection(collection, out.add_collections());
   }

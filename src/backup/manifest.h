@@ -44,6 +44,9 @@ struct Manifest {
   int64_t created_at_ms = 0;  // Unix time at which the backup began.
   std::string label;          // See CreateOptions::label.
   std::vector<CollectionBackup> collections;
+  // The hash of the backup's archive (archive.h), in hex, or empty if it was not computed. The
+  // archive's own copy of the manifest omits it.
+  std::string archive_sha256;
 
   bool operator==(const Manifest&) const = default;
 };

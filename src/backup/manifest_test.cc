@@ -18,7 +18,7 @@ Manifest SampleManifest() {
     collection.shards.push_back(
         {range, 7, {{"store/000001.sst", 1, Sha256Hex("a")}, {"INDEX_BYTES", 1, Sha256Hex("0")}}});
   }
-  return {1234, "nightly", {collection}};
+  return {1234, "nightly", {collection}, Sha256Hex("archive")};
 }
 
 TEST(ManifestTest, HashesWithSha256) {

@@ -32,13 +32,15 @@ StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection,
                                  Callback<JobInfo> done) {
   return backups->Create({.backup = NewSnapshotRef(clock, kSnapshotLabel),
                           .collections = {std::move(collection)},
-                          .label = kSnapshotLabel},
+                          .label = kSnapshotLabel,
+                          .hashes_archive = true},
                          std::move(done));
 }
 
 StatusOr<SnapshotInfo> DescribeSnapshot(BackupService* backups, const BackupRef& ref) {
   VECTRON_ASSIGN_OR_RETURN(const Manifest manifest, backups->ReadManifest(ref));
-  return SnapshotInfo{ref.name, manifest.created_at_ms, ArchiveBytes(manifest)};
+  return SnapshotInfo{ref.name, manifest.created_at_ms, ArchiveBytes(manifest),
+                      manifest.archive_sha256};
 }
 
 StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,

@@ -17,6 +17,7 @@ struct SnapshotInfo {
   std::string name;
   int64_t created_at_ms = 0;
   uint64_t size_bytes = 0;  // Of its archive.
+  std::string checksum;     // The SHA-256 of its archive, in hex. Empty if it was not recorded.
 };
 
 BackupRef SnapshotRef(std::string name);

@@ -212,7 +212,8 @@ class BackupRestoreTest : public ::testing::Test {
           OkStatus());
     }
     ASSERT_EQ(cluster.Change(cluster::ChangeAliases{{{"live", "books"}}}), OkStatus());
-    const backup::JobInfo job = cluster.Run(&Service::Create, {.backup = first_});
+    const backup::JobInfo job =
+        cluster.Run(&Service::Create, {.backup = first_, .label = "nightly"});
     ASSERT_EQ(job.error, OkStatus());
     EXPECT_EQ(job.done_bytes, job.total_bytes);
     EXPECT_EQ(job.done_shard_count, total_shard_count);
@@ -327,7 +328,7 @@ TEST_F(BackupRestoreTest, BacksUpFromAnotherReplicaWhileOneIsDown) {
   BackupCluster cluster(3, target_.path());
   ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 3));
   cluster.StopWorker(cluster.Map()->collections.at("books").shards[0].replicas[0].node);
-  const backup::JobInfo job = cluster.Run(&Service::Create, {.keep_count = 1});
+  const backup::JobInfo job = cluster.Run(&Service::Create, {.label = "nightly", .keep_count = 1});
   ASSERT_EQ(job.error, OkStatus());
   const std::vector<backup::BackupInfo> backups = cluster.engine->List("").value();
   ASSERT_THAT(backups, SizeIs(1));

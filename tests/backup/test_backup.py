@@ -225,6 +225,7 @@ def test_retention_counts_only_its_label(server):
     backup(server, "create", "manual")
     for name in ("a", "b", "c"):
         backup(server, "create", name, "--label=nightly", "--keep=2")
+    assert "needs a label" in run_backup(server, "create", "--keep=1").stderr
     assert backup_names(server) == ["manual", "b", "c"]
 
 

@@ -45,7 +45,8 @@ def upload(node, collection, query="", **request):
     return httpx.post(url, timeout=60, **request)
 
 
-def test_download_is_a_tar_file_of_the_announced_size(node):
+def test_download_is_a_tar_file_of_the_announced_size_and_checksum(node):
+    assert hashlib.sha256(node.archive).hexdigest() == node.snapshot["checksum"]
     assert len(node.archive) == node.snapshot["size"] > REQUEST_BYTES_MAX
     (first, _), *files = entries_of(node.archive)
     assert first.name == "manifest" and files
@@ -78,12 +79,23 @@ def test_qdrant_client(node):
     assert client.list_snapshots("hats") == [snapshot]
     upsert(node, "hats", range(100), seed=2)
     location = f"{node.http_url}/collections/hats/snapshots/{snapshot.name}"
-    checksum = hashlib.sha256(httpx.get(location).content).hexdigest()
-    assert client.recover_snapshot("hats", location, checksum=checksum)
+    assert snapshot.checksum == hashlib.sha256(httpx.get(location).content).hexdigest()
+    assert client.recover_snapshot("hats", location, checksum=snapshot.checksum)
     assert contents(node, "hats") == hats
     client.delete_collection("hats")
     assert client.delete_snapshot("hats", snapshot.name)
     assert client.list_snapshots("hats") == []
+
+
+def test_recover_computes_a_checksum_that_was_not_recorded(server):
+    caps = fill(server, "caps", 50)
+    ok(server, "POST", "/backups", {"name": "plain", "label": "snapshot"})
+    location = f"{server.http_url}/collections/caps/snapshots/plain"
+    checksum = hashlib.sha256(httpx.get(location).content).hexdigest()
+    path = "/collections/copy/snapshots/recover"
+    assert server.http("PUT", path, {"location": location, "checksum": "0" * 64})[0] == 400
+    ok(server, "PUT", path, {"location": location, "checksum": checksum})
+    assert contents(server, "copy") == caps
 
 
 def test_recover_opens_no_url_or_file(node):

@@ -422,9 +422,10 @@ def test_deepest_filter_works_where_the_gateway_extends_it(clients, shared_serve
 
 def test_snapshots(clients):
     created = clients["grpc"].create_snapshot("lookup")
+    assert len(created.checksum) == 64
     for client in clients.values():
-        assert [(s.name, s.size) for s in client.list_snapshots("lookup")] == [
-            (created.name, created.size)
+        assert [(s.name, s.size, s.checksum) for s in client.list_snapshots("lookup")] == [
+            (created.name, created.size, created.checksum)
         ]
     with pytest.raises(grpc.RpcError, match="has no snapshot"):
         clients["grpc"].delete_snapshot("rest", created.name)

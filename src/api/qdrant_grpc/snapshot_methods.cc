@@ -18,6 +18,7 @@ namespace {
 void FillSnapshot(const backup::SnapshotInfo& info, pb::SnapshotDescription* out) {
   out->set_name(info.name);
   out->set_size(static_cast<int64_t>(info.size_bytes));
+  if (!info.checksum.empty()) out->set_checksum(info.checksum);
   *out->mutable_creation_time() =
       google::protobuf::util::TimeUtil::SecondsToTimestamp(info.created_at_ms / 1000);
 }

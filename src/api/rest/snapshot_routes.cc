@@ -59,16 +59,20 @@ void RunSnapshotJob(const RestContext& context, const CallPtr& call, bool wait,
   });
 }
 
-std::string WriteSnapshot(const backup::SnapshotInfo& info) {
-  return WriteSnapshotDescription(info.name, info.created_at_ms, info.size_bytes);
-}
-
-Status ExportSnapshot(const RestContext& context, const backup::Manifest& manifest,
-                      const backup::ArchiveSink& sink) {
-  const auto open = [&](const backup::BackupFile& file) {
+backup::ArchiveFileOpener SnapshotFileOpener(const RestContext& context) {
+  return [&context](const backup::BackupFile& file) {
     return context.backups->OpenFile(backup::kDefaultTarget, file);
   };
-  return backup::WriteArchive(manifest, open, sink);
+}
+
+// Reads the whole snapshot if it has no recorded checksum.
+StatusOr<std::string> SnapshotChecksum(const RestContext& context, const CallPtr& call,
+                                       const backup::Manifest& manifest) {
+  if (!manifest.archive_sha256.empty()) return manifest.archive_sha256;
+  return backup::HashArchive(manifest, SnapshotFileOpener(context), [&call] {
+    const bool is_disconnected = call->exchange().client_gone()->load();
+    return is_disconnected ? MakeError(Reason::kCancelled, "the client disconnected") : OkStatus();
+  });
 }
 
 Status CheckSnapshotChecksum(const std::string& expected, const std::string& actual) {
@@ -145,7 +149,7 @@ void CreateSnapshot(const RestContext& context, const CallPtr& call, const Backu
     if (!params.wait) return SendAccepted(context, call);
     RunBlocking(context.backup_pool, call, [&context, call, ref = job.backup]() -> Status {
       VECTRON_ASSIGN_OR_RETURN(const auto info, backup::DescribeSnapshot(context.backups, ref));
-      call->SendOk(WriteSnapshot(info));
+      call->SendOk(WriteSnapshotDescription(info));
       return OkStatus();
     });
   });
@@ -157,7 +161,7 @@ void ListSnapshots(const RestContext& context, const CallPtr& call, const Backup
     std::string out;
     JsonWriter json(&out);
     json.Begin('[');
-    for (const backup::SnapshotInfo& info : infos) json.Raw(WriteSnapshot(info));
+    for (const backup::SnapshotInfo& info : infos) json.Raw(WriteSnapshotDescription(info));
     json.End(']');
     call->SendOk(std::move(out));
     return OkStatus();
@@ -187,9 +191,10 @@ void DownloadSnapshot(const RestContext& context, const CallPtr& call, const Bac
     call->AddHeader("Content-Disposition", fmt::format("attachment; filename=\"{}\"", name));
     call->Send({.content_type = "application/octet-stream",
                 .streamed_bytes = backup::ArchiveBytes(manifest)});
-    const Status status = ExportSnapshot(context, manifest, [&](std::string_view bytes) {
+    const auto send = [&](std::string_view bytes) {
       return call->exchange().WriteBody(std::string(bytes));
-    });
+    };
+    const Status status = backup::WriteArchive(manifest, SnapshotFileOpener(context), send);
     // It is too late for an error response. The client sees a body that ends early.
     if (!status.ok() && ReasonOf(status) != Reason::kCancelled) {
       VECTRON_LOG_WARN("the download of snapshot {} failed: {}", name, status.ToString());
@@ -238,14 +243,9 @@ void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
     }
     VECTRON_RETURN_IF_ERROR(manifest.status());
     if (!recover.checksum.empty()) {
-      Sha256 hash;
-      VECTRON_RETURN_IF_ERROR(ExportSnapshot(context, *manifest, [&](std::string_view bytes) {
-        hash.Update(bytes);
-        const bool is_disconnected = call->exchange().client_gone()->load();
-        return is_disconnected ? MakeError(Reason::kCancelled, "the client disconnected")
-                               : OkStatus();
-      }));
-      VECTRON_RETURN_IF_ERROR(CheckSnapshotChecksum(recover.checksum, hash.FinishHex()));
+      VECTRON_ASSIGN_OR_RETURN(const std::string actual,
+                               SnapshotChecksum(context, call, *manifest));
+      VECTRON_RETURN_IF_ERROR(CheckSnapshotChecksum(recover.checksum, actual));
     }
     RestoreSnapshot(context, call, ref, params.wait);
     return OkStatus();

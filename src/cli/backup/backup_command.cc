@@ -248,7 +248,7 @@ void AddBackupCommand(CLI::App* app, int* exit_code) {
       ->allow_extra_args(false);
   create->add_option("--label", arguments.label, "groups the backups that --keep counts");
   create->add_option("--keep", arguments.keep_count,
-                     "on success, delete all but this many backups with the same label");
+                     "on success, delete all but this many backups with the same --label");
   commands.AddForTarget("list", "List the complete backups in a target", ListBackups);
   commands.AddJob("verify", "Read a backup and check every checksum", VerifyBackup);
 

@@ -154,12 +154,12 @@ std::string WriteBackupInfo(const backup::BackupInfo& info) {
   return out;
 }
 
-std::string WriteSnapshotDescription(std::string_view name, int64_t created_at_ms,
-                                     uint64_t size_bytes) {
+std::string WriteSnapshotDescription(const backup::SnapshotInfo& info) {
   std::string out;
   JsonWriter json(&out);
-  json.Begin('{').Key("name").Value(name).Key("size").Value(size_bytes);
-  json.Key("creation_time").Value(BackupTime(created_at_ms, "%Y-%m-%dT%H:%M:%S")).End('}');
+  json.Begin('{').Key("name").Value(info.name).Key("size").Value(info.size_bytes);
+  if (!info.checksum.empty()) json.Key("checksum").Value(info.checksum);
+  json.Key("creation_time").Value(BackupTime(info.created_at_ms, "%Y-%m-%dT%H:%M:%S")).End('}');
   return out;
 }
 

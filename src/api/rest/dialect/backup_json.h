@@ -1,10 +1,10 @@
 #pragma once
 
-#include <cstdint>
 #include <string>
 #include <string_view>
 
 #include "backup/backup_service.h"
+#include "backup/snapshots.h"
 #include "base/error.h"
 
 // The JSON of the backup routes and of Qdrant's snapshot routes.
@@ -25,7 +25,6 @@ Status CheckSnapshotPriority(std::string_view priority);
 
 std::string WriteBackupJob(const backup::JobInfo& job);
 std::string WriteBackupInfo(const backup::BackupInfo& info);
-std::string WriteSnapshotDescription(std::string_view name, int64_t created_at_ms,
-                                     uint64_t size_bytes);
+std::string WriteSnapshotDescription(const backup::SnapshotInfo& info);
 
 }  // namespace vectron::api::rest
