@@ -44,6 +44,7 @@ inline constexpr Feature kDatatypes{2, "a datatype other than float32"};
 inline constexpr Feature kTuningHints{2, "storing tuning hints"};
 inline constexpr Feature kBackups{2, "online backup"};
 inline constexpr Feature kVectorChanges{2, "changing the vectors of a collection"};
+inline constexpr Feature kFilterV4{2, "ignoring out-of-range locations in a write's condition"};
 
 }  // namespace feature
 

@@ -21,7 +21,7 @@ static_assert(std::endian::native == std::endian::little,
 
 // The newest format. Formats up to 11 belong to cluster version 1. The proposer must gate every
 // later one on the cluster version (model/cluster_version.h).
-constexpr uint32_t kCommandFormat = 12;
+constexpr uint32_t kCommandFormat = 13;
 // Requires feature::kVectorChanges.
 constexpr uint32_t kVectorChangeFormat = 12;
 // First format whose conditions are messages instead of JSON text.
@@ -29,7 +29,8 @@ constexpr uint32_t kFilterMessageFormat = 11;
 // First format in which change_bytes_max ignores skipped points and applies to vector updates.
 constexpr uint32_t kWrittenPointsFormat = 10;
 constexpr uint32_t kWorkBudgetFormat = 9;
-// First formats whose conditions have the semantics of FilterVersion::kV3 and kV2.
+// First formats whose conditions have the semantics of FilterVersion::kV4, kV3 and kV2.
+constexpr uint32_t kFilterV4Format = 13;
 constexpr uint32_t kFilterV3Format = 10;
 constexpr uint32_t kFilterV2Format = 9;
 constexpr uint32_t kFenceFormat = 9;
@@ -61,15 +62,19 @@ struct LimitsAndFormat {
   pb::ShardCommand* command;
   const CommandHeader& header;
 
+  uint32_t ConditionFormat() const {
+    return header.filter_version >= FilterVersion::kV4 ? kFilterV4Format : kFilterMessageFormat;
+  }
+
   uint32_t operator()(const UpsertPoints& op) const {
-    if (!op.condition.empty()) return kFilterMessageFormat;
+    if (!op.condition.empty()) return ConditionFormat();
     const bool is_plain = op.mode == UpdateMode::kUpsert &&
                           std::none_of(op.points.begin(), op.points.end(), HasSparseVector);
     return is_plain ? 1 : kSparseFormat;
   }
   uint32_t operator()(const UpdateVectors& op) const {
     command->set_change_bytes_max(header.change_bytes_max);
-    return op.condition.empty() ? kWrittenPointsFormat : kFilterMessageFormat;
+    return op.condition.empty() ? kWrittenPointsFormat : ConditionFormat();
   }
   uint32_t operator()(const DeleteVectors&) const {
     command->set_change_bytes_max(header.change_bytes_max);
@@ -203,10 +208,10 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   decoded.json_condition = message->has_upsert_points()
                                ? message->upsert_points().json_condition()
                                : message->update_vectors().json_condition();
-  decoded.filter_version = message->format() >= kFilterV3Format   ? FilterVersion::kV3
+  CommandHeader& header = decoded.header;
+  header.filter_version = message->format() >= kFilterV4Format ? FilterVersion::kV4 : message->format() >= kFilterV3Format   ? FilterVersion::kV3
                            : message->format() >= kFilterV2Format ? FilterVersion::kV2
                                                                   : FilterVersion::kV1;
-  CommandHeader& header = decoded.header;
   header.payload_bytes_max =
       message->has_payload_bytes_max() ? message->payload_bytes_max() : kDefaultPayloadBytesMax;
   header.change_bytes_max =

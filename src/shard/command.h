@@ -38,6 +38,9 @@ struct CommandHeader {
   DescriptionPtr description;
   // Checked against the fence at apply time.
   CatalogStamp catalog = {};
+  // Semantics of the write's condition. Versions before kV3 are only decoded, and kV4 requires
+  // feature::kFilterV4.
+  FilterVersion filter_version = FilterVersion::kCurrent;
 };
 
 struct Command {
@@ -48,7 +51,6 @@ struct Command {
   // Before format 11, a write's condition is this JSON text instead of a field of `op`. It is
   // converted when the entry is applied, because the conversion counts toward `header.work_max`.
   std::string json_condition = {};
-  FilterVersion filter_version = FilterVersion::kCurrent;  // Semantics of the write's condition.
   // In older formats, points that the write skips count toward change_bytes_max.
   bool counts_skipped_points = false;
   // The collection's vectors as of `fence`.

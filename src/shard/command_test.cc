@@ -82,8 +82,12 @@ TEST(CommandTest, NewerFormatIsIncompatible) {
 TEST(CommandTest, FilterSemanticsDependOnEntryFormat) {
   vectron::internal::ShardCommand command;
   ASSERT_TRUE(command.ParseFromString(EncodeCommand(UpdateVectors{{}, MatchAll()}, {})));
-  const auto version = [&] { return DecodeCommand(command.SerializeAsString())->filter_version; };
+  const auto version = [&] { return DecodeCommand(command.SerializeAsString())->header.filter_version; };
   EXPECT_EQ(version(), FilterVersion::kCurrent);
+  ASSERT_TRUE(command.ParseFromString(
+      EncodeCommand(UpdateVectors{{}, MatchAll()}, {.filter_version = FilterVersion::kV3})));
+  EXPECT_EQ(command.format(), 11u);  // nodes at cluster version 1 must be able to apply it
+  EXPECT_EQ(version(), FilterVersion::kV3);
   command.set_format(9);
   EXPECT_EQ(version(), FilterVersion::kV2);
   command.set_format(8);
@@ -208,7 +212,7 @@ TEST(CommandTest, DeepestConditionRoundTripsAsMessage) {
   EXPECT_EQ(std::get<UpdateVectors>(RoundTrip(UpdateVectors{{}, condition})).condition, condition);
   internal::ShardCommand command;
   ASSERT_TRUE(command.ParseFromString(EncodeCommand(upsert)));
-  EXPECT_EQ(command.format(), 11u);  // versions that would ignore the condition must reject it
+  EXPECT_EQ(command.format(), 13u);  // versions that would evaluate it differently must reject it
 }
 
 }  // namespace

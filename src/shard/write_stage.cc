@@ -73,7 +73,7 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   not_after_ = command.header.not_after;
   counts_skipped_points_ = command.counts_skipped_points;
   null_member_ = command.null_member;
-  filter_version_ = command.filter_version;
+  filter_version_ = command.header.filter_version;
   json_condition_ = std::move(command.json_condition);
   // No deadline and no pool: every replica must reach the same outcome.
   Budget budget({.work_max = command.header.work_max});

@@ -457,11 +457,6 @@ std::string ShardLifecycle::cluster_id() const {
   return cluster_id_;
 }
 
-ClusterVersion ShardLifecycle::cluster_version() const {
-  MutexLock lock(mutex_);
-  return cluster_version_;
-}
-
 uint64_t ShardLifecycle::map_version() const {
   MutexLock lock(mutex_);
   return map_version_;

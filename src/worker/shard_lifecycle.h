@@ -66,7 +66,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   // Returns the version of the last map applied, or 0.
   uint64_t map_version() const;
   // The cluster version in the last map, or 0.
-  ClusterVersion cluster_version() const;
+  ClusterVersion cluster_version() const { return cluster_version_.load(); }
 
   // Opens the existing replicas using the map cached before a restart. Has no effect after the
   // first Apply. The map may be stale, so nothing is created or destroyed: a group simply ignores a
@@ -186,7 +186,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   uint64_t map_version_ ABSL_GUARDED_BY(mutex_) = 0;
   bool has_resumed_ ABSL_GUARDED_BY(mutex_) = false;
-  ClusterVersion cluster_version_ ABSL_GUARDED_BY(mutex_) = 0;
+  std::atomic<ClusterVersion> cluster_version_{0};  // Every write reads it, without the mutex.
   std::string cluster_id_ ABSL_GUARDED_BY(mutex_);  // From the cluster map.
   std::vector<cluster::Tombstone> tombstones_
       ABSL_GUARDED_BY(mutex_);  // This node's tombstones only.

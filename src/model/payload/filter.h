@@ -28,8 +28,9 @@ class TextAnalyzer;
 enum class FilterVersion : uint8_t {
   kV1 = 1,  // see filter_v1.h; supported by Matches only
   kV2 = 2,  // uses TextVersion::kV2 and accepts a negative radius; supported by Matches only
-  kV3 = 3,
-  kCurrent = kV3,
+  kV3 = 3,  // matches locations with out-of-range coordinates; supported by Matches only
+  kV4 = 4,
+  kCurrent = kV4,
 };
 
 template <typename T>

@@ -87,7 +87,7 @@ bool Passes(const ValuePredicate& predicate, PayloadValue value) {
   if (match != nullptr && value.type() == simdjson::dom::element_type::DOUBLE) {
     return match->kind == MatchValues::Kind::kExcept;
   }
-  return AnyPasses(predicate, {&value, 1});
+  return AnyPasses(predicate, {&value, 1}, FilterVersion::kV1);
 }
 
 }  // namespace vectron::filter_v1

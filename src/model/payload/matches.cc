@@ -82,7 +82,7 @@ class Matcher {
     return std::any_of(condition.predicates.begin(), condition.predicates.end(),
                        [&](const ValuePredicate& predicate) {
                          if (condition.version != FilterVersion::kV1)
-                           return AnyPasses(predicate, values);
+                           return AnyPasses(predicate, values, condition.version);
                          return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
                            return filter_v1::Passes(predicate, value);
                          });

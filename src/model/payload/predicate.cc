@@ -115,10 +115,14 @@ bool PassesOne(const TimeRange& range, PayloadValue value) {
   const std::optional<int64_t> time = ParseTimeUs(text);
   return time.has_value() && range.bounds.Contains(*time);
 }
-template <typename Area>
-bool PassesOne(const Area& area, PayloadValue value) {
-  const std::optional<GeoPoint> point = GeoPointOf(value);
-  return point.has_value() && Contains(area, *point);
+template <typename Predicate>
+bool PassesOne(const Predicate& predicate, PayloadValue value, FilterVersion version) {
+  if constexpr (requires { Contains(predicate, GeoPoint()); }) {
+    const std::optional<GeoPoint> point = GeoPointOf(value, version);
+    return point.has_value() && Contains(predicate, *point);
+  } else {
+    return PassesOne(predicate, value);
+  }
 }
 
 // Appends ".0" to every integer in `json` that does not fit in 64 bits. simdjson rejects such
@@ -195,14 +199,14 @@ bool MatchValues::HasString(std::string_view text) const {
   return std::binary_search(strings.begin(), strings.end(), text);
 }
 
-bool AnyPasses(const ValuePredicate& predicate, std::span<const PayloadValue> values) {
+bool AnyPasses(const ValuePredicate& predicate, std::span<const PayloadValue> values, FilterVersion version) {
   if (!ChargeWork(values.size() * work::kLookup)) return false;
   const auto* const match = std::get_if<MatchText>(&predicate);
   if (match != nullptr && match->uses_tokens() && match->kind != MatchText::Kind::kPhrase) {
     return HasTokens(*match, values);
   }
   return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
-    return std::visit([&](const auto& one) { return PassesOne(one, value); }, predicate);
+    return std::visit([&](const auto& one) { return PassesOne(one, value, version); }, predicate);
   });
 }
 
@@ -240,7 +244,7 @@ std::optional<ExactNumber> IntegerOf(PayloadValue value) {
   return NumberOf(value);
 }
 
-std::optional<GeoPoint> GeoPointOf(PayloadValue value) {
+std::optional<GeoPoint> GeoPointOf(PayloadValue value, FilterVersion version) {
   simdjson::dom::object object;
   GeoPoint point;
   if (value.get(object) != simdjson::SUCCESS) return std::nullopt;
@@ -249,6 +253,8 @@ std::optional<GeoPoint> GeoPointOf(PayloadValue value) {
       object.at_key("lon").get(point.lon) != simdjson::SUCCESS) {
     return std::nullopt;
   }
+  const bool is_in_range = std::abs(point.lat) <= 90 && std::abs(point.lon) <= 180;
+  if (!is_in_range && version >= FilterVersion::kV4) return std::nullopt;
   return point;
 }
 

@@ -42,7 +42,8 @@ void FlattenArrays(std::vector<PayloadValue>* values);
 
 // Returns whether a field with these flattened values satisfies the predicate. A single value must
 // satisfy it, except that the tokens of MatchText::Kind::kAll may be spread over several values.
-bool AnyPasses(const ValuePredicate& predicate, std::span<const PayloadValue> values);
+bool AnyPasses(const ValuePredicate& predicate, std::span<const PayloadValue> values,
+ FilterVersion version);
 // Returns whether `text` has the prefix, substring or phrase. `predicate` must be of one of these
 // kinds.
 bool HasSequence(const MatchText& predicate, std::string_view text);
@@ -53,8 +54,10 @@ std::optional<ExactNumber> NumberOf(PayloadValue value);
 // 2.0.
 std::optional<ExactNumber> IntegerOf(PayloadValue value);
 
-// Parses an object such as {"lat": 52.5, "lon": 13.4}. Returns nullopt for other values.
-std::optional<GeoPoint> GeoPointOf(PayloadValue value);
+// Parses an object such as {"lat": 52.5, "lon": 13.4}. Returns nullopt for other values. Since
+// FilterVersion::kV4, that includes coordinates that are out of range.
+std::optional<GeoPoint> GeoPointOf(PayloadValue value,
+                                   FilterVersion version = FilterVersion::kCurrent);
 // Distances are great-circle distances on a sphere, in meters.
 inline constexpr double kEarthRadiusM = 6'371'008.8;  // Mean radius.
 double DistanceM(const GeoPoint& a, const GeoPoint& b);

@@ -13,10 +13,6 @@ constexpr double kMargin = 1e-6;
 
 double Degrees(double radians) { return radians * (180 / M_PI); }
 
-bool IsValidLocation(const GeoPoint& location) {
-  return std::abs(location.lat) <= 90 && std::abs(location.lon) <= 180;
-}
-
 }  // namespace
 
 int32_t GeoColumn::StripOf(double lat) {
@@ -24,8 +20,7 @@ int32_t GeoColumn::StripOf(double lat) {
 }
 
 void GeoColumn::Add(const GeoPoint& location, uint32_t number) {
-  locations_.insert(
-      {IsValidLocation(location) ? StripOf(location.lat) : kInvalidStrip, number, location});
+  locations_.insert({StripOf(location.lat), number, location});
 }
 
 GeoColumn::Bounds GeoColumn::BoundsOf(const GeoBox& box) {

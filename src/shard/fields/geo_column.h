@@ -2,7 +2,6 @@
 
 #include <absl/container/btree_set.h>
 
-#include <cmath>
 #include <cstddef>
 #include <cstdint>
 #include <tuple>
@@ -21,6 +20,7 @@ namespace vectron::shard {
 // Concurrent reads are safe; writes require external synchronization.
 class GeoColumn {
  public:
+  // `location` must be in range, as the results of GeoPointOf are.
   void Add(const GeoPoint& location, uint32_t number);
   // Appends the versions with a location in `area` to `numbers`, in no particular order.
   template <typename Area>
@@ -50,8 +50,6 @@ class GeoColumn {
   static Bounds BoundsOf(const GeoCircle& circle);
   static Bounds BoundsOf(const GeoPolygon& polygon);
   static int32_t StripOf(double lat);
-  // The strip for out-of-range coordinates.
-  static constexpr int32_t kInvalidStrip = -1;
 
   absl::btree_set<Location> locations_;
 };
@@ -74,7 +72,6 @@ void GeoColumn::Find(const Area& area, std::vector<uint32_t>* numbers) const {
       find_between(strip, bounds.west, 180);
     }
   }
-  find_between(kInvalidStrip, -HUGE_VAL, HUGE_VAL);
 }
 
 }  // namespace vectron::shard

@@ -210,8 +210,7 @@ class FormulaParser {
       return InvalidArgument("expected 'origin' (a geo point) and 'to' (a field path)");
     }
     const std::optional<GeoPoint> geo_point = GeoPointOf(origin);
-    if (!geo_point.has_value() ||
-        !(std::abs(geo_point->lat) <= 90 && std::abs(geo_point->lon) <= 180)) {
+    if (!geo_point.has_value()) {
       return InvalidArgument("expected an origin with a 'lat' and a 'lon'");
     }
     term->origin = *geo_point;
