@@ -190,6 +190,7 @@ void StepWorker::TickIfDue(Round* round) {
     }
   }
   if (next_tick_ <= round->now) next_tick_ = round->now + services_.options->tick;
+  leader_log_.Tick(round->now);
   if (next_maintenance_ > round->now) return;
   next_maintenance_ = round->now + services_.options->maintenance;
   for (const auto& [id, group] : groups_) group->Maintain(round);
@@ -199,6 +200,7 @@ void StepWorker::ProcessTouched(Round* round) {
   for (const GroupId id : std::exchange(touched_, {})) {
     Group& group = *groups_.at(id);
     group.Process(round);
+    if (const auto change = group.TakeLeaderChange()) leader_log_.Add(*change, round->now);
     if (group.HasMore()) touched_.insert(id);
     if (group.hibernated() || group.failed()) {
       awake_groups_.erase(id);

@@ -15,6 +15,7 @@
 #include "base/metrics.h"
 #include "base/mutex.h"
 #include "consensus/group.h"
+#include "consensus/leader_log.h"
 #include "consensus/log/log_writer.h"
 
 namespace vectron::consensus {
@@ -99,6 +100,7 @@ class StepWorker {
   std::map<GroupId, std::unique_ptr<Group>> groups_;
   std::set<GroupId> awake_groups_;
   std::set<GroupId> touched_;  // Groups that need a Process call.
+  LeaderLog leader_log_;
   TimePoint next_tick_;
   TimePoint next_maintenance_;
   int64_t tick_count_ = 0;

@@ -6,6 +6,7 @@ Acknowledged writes and deletes must persist, and the client history must be lin
 import contextlib
 import itertools
 import pathlib
+import re
 import time
 
 import pytest
@@ -62,6 +63,8 @@ def test_each_node_is_killed_once(busy, check_history):
         node.start()
     run_and_check(cluster, load, check_history)
     assert not orphaned_processes(cluster)
+    logs = "".join(node.log() for node in cluster.nodes)
+    assert re.search(r"I group \d+: this node became the leader in term \d+, after node \d", logs)
 
 
 def test_node_pauses_longer_than_the_election_timeout(busy, check_history):

@@ -1,0 +1,35 @@
+#pragma once
+
+#include <chrono>
+#include <cstddef>
+
+#include "base/clock.h"
+#include "base/ids.h"
+
+namespace vectron::consensus {
+
+// A local replica became the leader of its group.
+struct LeaderChange {
+  GroupId group;
+  Term term;
+  NodeId previous;  // The last leader that the replica knew, or 0 if it knew none.
+};
+
+// Logs the groups that this node has come to lead. One failed node can cause thousands of changes,
+// so only the first few of each period get a line at the info level. The others are logged at the
+// debug level, and counted in one line when the period ends. Not thread-safe.
+class LeaderLog {
+ public:
+  static constexpr size_t kLinesPerPeriod = 20;
+  static constexpr std::chrono::seconds kPeriod{10};
+
+  void Add(const LeaderChange& change, TimePoint now);
+  // Ends the period if it is over. Call regularly.
+  void Tick(TimePoint now);
+
+ private:
+  TimePoint period_end_;
+  size_t change_count_ = 0;  // In the current period, which starts with its first change.
+};
+
+}  // namespace vectron::consensus
