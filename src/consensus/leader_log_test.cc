@@ -50,8 +50,8 @@ TEST_F(LeaderLogTest, SummarizesABurstAndThenLogsEachChangeAgain) {
   log_.Add({GroupId(7), Term(4), NodeId(2)}, later);
   log_.Tick(later + LeaderLog::kPeriod);
   EXPECT_EQ(LineCount(), LeaderLog::kLinesPerPeriod + 3);
-  EXPECT_THAT(output_.str(),
-              ::testing::EndsWith("group 7: this node became the leader in term 4, after node 2\n"));
+  EXPECT_THAT(output_.str(), ::testing::EndsWith(
+                                 "group 7: this node became the leader in term 4, after node 2\n"));
 }
 
 }  // namespace

@@ -209,9 +209,10 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
                                ? message->upsert_points().json_condition()
                                : message->update_vectors().json_condition();
   CommandHeader& header = decoded.header;
-  header.filter_version = message->format() >= kFilterV4Format ? FilterVersion::kV4 : message->format() >= kFilterV3Format   ? FilterVersion::kV3
-                           : message->format() >= kFilterV2Format ? FilterVersion::kV2
-                                                                  : FilterVersion::kV1;
+  header.filter_version = message->format() >= kFilterV4Format   ? FilterVersion::kV4
+                          : message->format() >= kFilterV3Format ? FilterVersion::kV3
+                          : message->format() >= kFilterV2Format ? FilterVersion::kV2
+                                                                 : FilterVersion::kV1;
   header.payload_bytes_max =
       message->has_payload_bytes_max() ? message->payload_bytes_max() : kDefaultPayloadBytesMax;
   header.change_bytes_max =

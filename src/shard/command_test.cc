@@ -82,7 +82,9 @@ TEST(CommandTest, NewerFormatIsIncompatible) {
 TEST(CommandTest, FilterSemanticsDependOnEntryFormat) {
   vectron::internal::ShardCommand command;
   ASSERT_TRUE(command.ParseFromString(EncodeCommand(UpdateVectors{{}, MatchAll()}, {})));
-  const auto version = [&] { return DecodeCommand(command.SerializeAsString())->header.filter_version; };
+  const auto version = [&] {
+    return DecodeCommand(command.SerializeAsString())->header.filter_version;
+  };
   EXPECT_EQ(version(), FilterVersion::kCurrent);
   ASSERT_TRUE(command.ParseFromString(
       EncodeCommand(UpdateVectors{{}, MatchAll()}, {.filter_version = FilterVersion::kV3})));

@@ -311,7 +311,8 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
     reserved_bytes = 0;
   }
   const shard::Shard& shard = *call->hosted->shard;
-  const bool has_filter_v4 = IsEnabled(feature::kFilterV4, environment_.lifecycle->cluster_version());
+  const bool has_filter_v4 =
+      IsEnabled(feature::kFilterV4, environment_.lifecycle->cluster_version());
   const shard::CommandHeader header{
       .payload_bytes_max = limits_.payload_bytes_max,
       .change_bytes_max = limits_.request_bytes_max,

@@ -25,6 +25,12 @@ VALUE_DIFFERENCES = {
     "integral float": (None, 2.0, {"match": {"value": 2}}, True),
     "tokens across an array": (None, ["red", "pear"], {"match": {"text": "red pear"}}, True),
     "text without spaces": (None, "我们使用缓存来加速", {"match": {"text": "缓存"}}, True),
+    "location out of range": (
+        None,
+        {"lat": 10, "lon": 370},
+        {"geo_radius": {"center": {"lat": 10, "lon": 10}, "radius": 1000}},
+        False,
+    ),
     # ... except that an index never hides values of another type.
     "value of another type": ("integer", 1.5, {"range": {"gt": 1}}, True),
     # Qdrant's geo index misses points in a box that spans almost all longitudes.
@@ -131,6 +137,36 @@ def test_intended_query_difference(shared_server, tmp_path, name):
         with contextlib.closing(engine):
             engine.write("upsert", {"points": points})
             assert [point_id for point_id, _ in engine.query(body)] == ids, engine
+
+
+@pytest.mark.parametrize(
+    "area",
+    [
+        {"geo_radius": {"center": {"lat": 80, "lon": 175}, "radius": 2e6}},
+        {
+            "geo_bounding_box": {
+                "top_left": {"lat": 85, "lon": 170},
+                "bottom_right": {"lat": 75, "lon": -160},
+            }
+        },
+    ],
+)
+def test_locations_out_of_range_match_nothing(shared_server, tmp_path, area):
+    inside = {"lat": 80, "lon": 175}
+    outside = [{"lat": 80, "lon": 190}, {"lat": 80, "lon": -185}, {"lat": 95, "lon": 0}]
+    values = [inside, [outside[0], inside], *outside]
+    points = [{"id": i, "vector": {}, "payload": {"v": value}} for i, value in enumerate(values)]
+    in_area = {"must": [{"key": "v", **area}]}
+    indexes = {"v": "geo"}
+    qdrant = Qdrant(tmp_path, indexes)
+    for engine in qdrant, Vectron(shared_server, indexes), Vectron(shared_server, {}):
+        with contextlib.closing(engine):
+            engine.write("upsert", {"points": points})
+            assert [row[0] for row in engine.scroll(ALL | {"filter": in_area})] == [0, 1], engine
+            # A write's condition is evaluated on the payloads instead of the index.
+            cleared = [point | {"payload": {}} for point in points]
+            engine.write("upsert", {"points": cleared, "update_filter": in_area})
+            assert engine.count({"filter": {"must": [{"is_empty": {"key": "v"}}]}}) == 2, engine
 
 
 # Sentences with "|" between words that no space separates.

@@ -162,6 +162,20 @@ TEST(FilterTest, MatchesGeoConditions) {
                                       {"lat":53,"lon":13.4},{"lat":52,"lon":13}]})")));
 }
 
+TEST(FilterTest, OnlyOldLogEntriesMatchOutOfRangeLocations) {
+  const std::string filter =
+      R"({"must":{"key":"a","geo_radius":{"center":{"lat":10,"lon":10},"radius":1000}}})";
+  for (const char* const payload :
+       {R"({"a":{"lat":10,"lon":370}})", R"({"a":{"lat":-350,"lon":10}})"}) {
+    for (const FilterVersion version :
+         {FilterVersion::kV1, FilterVersion::kV2, FilterVersion::kV3, FilterVersion::kV4}) {
+      EXPECT_EQ(*Matches(*CompileLoggedJson(filter, version), {.payload = payload}),
+                version < FilterVersion::kV4)
+          << payload;
+    }
+  }
+}
+
 TEST(FilterTest, MissingFieldIsEmptyAndNotNull) {
   for (const char* key : {"none", "empty", "missing"}) {
     EXPECT_TRUE(Holds(fmt::format(R"({{"is_empty":{{"key":"{}"}}}})", key))) << key;

@@ -199,7 +199,8 @@ bool MatchValues::HasString(std::string_view text) const {
   return std::binary_search(strings.begin(), strings.end(), text);
 }
 
-bool AnyPasses(const ValuePredicate& predicate, std::span<const PayloadValue> values, FilterVersion version) {
+bool AnyPasses(const ValuePredicate& predicate, std::span<const PayloadValue> values,
+               FilterVersion version) {
   if (!ChargeWork(values.size() * work::kLookup)) return false;
   const auto* const match = std::get_if<MatchText>(&predicate);
   if (match != nullptr && match->uses_tokens() && match->kind != MatchText::Kind::kPhrase) {
