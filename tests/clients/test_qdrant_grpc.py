@@ -484,3 +484,33 @@ def test_invalid_requests(clients, call, code, text):
     with pytest.raises(grpc.RpcError) as error:
         getattr(clients["grpc"].grpc_points, method)(request, timeout=60)
     assert error.value.code() == code and text in error.value.details()
+
+
+def test_messages_that_expand_count_toward_the_memory_budget(make_server):
+    server = make_server("--request-memory-bytes-max", "4MiB").start()
+    config = {"size": 1, "distance": "Dot", "multivector_config": {"comparator": "max_sim"}}
+    server.http("PUT", "/collections/c", {"vectors": config, "shard_number": 1})
+
+    def write(ids, vector_count=1, text="", **options):
+        vectors = {"vector": pb.Vector(data=[1] * vector_count, vectors_count=vector_count)}
+        payload = {"text": pb.Value(string_value=text)}
+        points = [pb.PointStruct(id={"num": i}, vectors=vectors, payload=payload) for i in ids]
+        stub.Upsert(pb.UpsertPoints(collection_name="c", points=points), timeout=60, **options)
+
+    def read(point_id):
+        request = pb.GetPoints(
+            collection_name="c", ids=[{"num": point_id}], with_vectors={"enable": True}
+        )
+        return stub.Get(request, timeout=60).result
+
+    with grpc.insecure_channel(server.grpc_address) as channel:
+        stub = pb.PointsStub(channel)
+        write(range(2), text="a" * 900_000, compression=grpc.Compression.Gzip)
+        with pytest.raises(grpc.RpcError, match="memory budget"):
+            write(range(6), text="a" * 900_000, compression=grpc.Compression.Gzip)
+
+        write([1], vector_count=1_000)
+        write([2], vector_count=100_000)
+        assert len(read(1)[0].vectors.vector.multi_dense.vectors) == 1_000
+        with pytest.raises(grpc.RpcError, match="memory budget"):
+            read(2)

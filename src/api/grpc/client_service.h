@@ -42,7 +42,8 @@ class ClientService : public net::Service {
       call->request_memory() = gateway::MakeDecodeCharge(
           options_.decode_budget, call->DeadlineBy(*options_.clock), &call->cancelled());
       const gateway::DecodeScope scope(call->request_memory().get());
-      return ParseRequest(bytes, request);
+      return call->was_compressed() ? ParseInflatedRequest(bytes, request)
+                                    : ParseRequest(bytes, request);
     };
     const auto run = [method = std::move(method)](Call* call) {
       const std::shared_ptr<MemoryCharge> memory = call->request_memory();

@@ -112,7 +112,8 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     const std::shared_ptr<MemoryCharge> memory =
         gateway::MakeDecodeCharge(options_.decode_budget, deadline_, &cancelled_);
     const gateway::DecodeScope scope(memory.get());
-    const Status parsed = ParseRequest(bytes, request);
+    const Status parsed =
+        was_compressed() ? ParseInflatedRequest(bytes, request) : ParseRequest(bytes, request);
     if (ReasonOf(parsed) == Reason::kInvalidArgument) return false;
     if (!parsed.ok()) {
       // Only this message is rejected, and later ones may rely on the collection that it names.

@@ -46,6 +46,11 @@ Status ParseRequest(std::string_view bytes, google::protobuf::Message* request) 
   });
 }
 
+Status ParseInflatedRequest(std::string_view bytes, google::protobuf::Message* request) {
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(bytes.size()));
+  return ParseRequest(bytes, request);
+}
+
 std::string FindStringField(std::string_view bytes, int number) {
   const uint32_t expected_tag =
       WireFormatLite::MakeTag(number, WireFormatLite::WIRETYPE_LENGTH_DELIMITED);

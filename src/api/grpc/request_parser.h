@@ -17,6 +17,10 @@ namespace vectron::api {
 // ChargeDecoded.
 Status ParseRequest(std::string_view bytes, google::protobuf::Message* request);
 
+// ParseRequest for a message that arrived compressed. The server has counted only the bytes that it
+// received, so the decompressed `bytes` are charged too.
+Status ParseInflatedRequest(std::string_view bytes, google::protobuf::Message* request);
+
 // Returns the top-level string field `number` of a message without parsing the rest, or "" if it is
 // absent or the request was abandoned.
 std::string FindStringField(std::string_view bytes, int number);

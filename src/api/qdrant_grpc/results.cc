@@ -63,6 +63,7 @@ class RecordFiller {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(MemoryBytes(record) * work::kParsedByte));
     FillPointId(record.id, out->mutable_id());
     if (vectors_.enabled) {
+      VECTRON_RETURN_IF_ERROR(ChargeMultivectors(record));
       FillVectors(record.vectors, vectors_, out->mutable_vectors());
       // The report's charge covers only one of the two forms.
       if (memory_ != nullptr) {
@@ -85,6 +86,14 @@ class RecordFiller {
   }
 
  private:
+  // Each vector of a multivector becomes a message, which can be far larger than its components.
+  Status ChargeMultivectors(const Record& record) const {
+    constexpr size_t kMessageBytes = 80;
+    size_t count = 0;
+    for (const NamedVector& vector : record.vectors) count += vector.vector_count;
+    return memory_ == nullptr || count == 0 ? OkStatus() : memory_->Add(count * kMessageBytes);
+  }
+
   Status FillPayload(const std::string& payload, ValueMap* out) const {
     // Two bytes of JSON can become a message of this size.
     constexpr size_t kValueBytes = 64;
