@@ -2,6 +2,7 @@
 
 import datetime
 import decimal
+import gzip
 import itertools
 import json
 import threading
@@ -120,6 +121,68 @@ def test_row_numbers_continue_across_files(tool, shared_server, stored_points, t
     assert "--append" in tool.fails("import", "numbered", "in")
 
 
+def test_partitioned_directory(tool, shared_server, stored_points, tmp_path):
+    table = pa.table({"id": [1, 2, 3], "e": [[1.0, 1.0]] * 3, "lang": ["en", "a/b", None]})
+    pq.write_to_dataset(table, "in", partition_cols=["lang"])
+    (tmp_path / "in/_temporary").mkdir()
+    for name in ("._a.parquet", "_temporary/a.parquet", "info.json"):
+        (tmp_path / "in" / name).write_text("not data")
+    write_jsonl(tmp_path / "in/top.jsonl", [{"id": 4, "vector": [1, 1]}])
+    tool.ok("import", "partitioned", "in")
+    payloads = {n: p["payload"] for n, p in stored_points(shared_server, "partitioned").items()}
+    assert payloads == {1: {"lang": "en"}, 2: {"lang": "a/b"}, 3: {"lang": None}, 4: {}}
+
+
+def test_parquet_vectors_need_no_option(tool, shared_server, stored_points):
+    tensors = pa.FixedShapeTensorArray.from_numpy_ndarray(np.float32([[1, 2], [3, 4]]))
+    pq.write_table(pa.table({"e": tensors}), "tensor.parquet")
+    integers = pa.array([[5, 6]], pa.list_(pa.uint8()))
+    pq.write_table(pa.table({"vector": integers, "box": [[0.5]]}), "named.parquet")
+    tool.ok("import", "guessed", "tensor.parquet", "named.parquet")
+    assert stored_points(shared_server, "guessed") == {
+        0: {"vector": [1, 2], "payload": {}},
+        1: {"vector": [3, 4], "payload": {}},
+        2: {"vector": [5, 6], "payload": {"box": [0.5]}},
+    }
+
+
+def test_nanoseconds_are_truncated_at_any_depth(tool, shared_server, stored_points):
+    at, text = pa.timestamp("ns", "UTC"), "1970-01-01T00:00:00.000001Z"
+    columns = {
+        "vector": [[1.0]],
+        "edits": pa.array([[{"at": 1001}]], pa.list_(pa.struct({"at": at}))),
+        "seen": pa.array([[("k", 1001)]], pa.map_(pa.string(), at)),
+        "opens": pa.array([1001], pa.time64("ns")),
+        "took": pa.array([1001], pa.duration("ns")),
+    }
+    pq.write_table(pa.table(columns), "in.parquet")
+    tool.ok("import", "nanoseconds", "in.parquet")
+    assert stored_points(shared_server, "nanoseconds")[0]["payload"] == {
+        "edits": [{"at": text}],
+        "seen": {"k": text},
+        "opens": "00:00:00.000001",
+        "took": "PT0.000001S",
+    }
+
+
+@pytest.mark.parametrize("name", ["in.jsonl", "in.json", "in.jsonl.gz"])
+def test_jsonl_from_other_programs(tool, shared_server, stored_points, tmp_path, name):
+    row = {"id": 1, "vector": [1, 2], "x": [np.nan, -np.inf], "text": 'a " NaN \\'}
+    data = (json.dumps(row) + "\r\n").encode("utf-8-sig")
+    (tmp_path / name).write_bytes(gzip.compress(data) if name.endswith(".gz") else data)
+    tool.ok("import", name, name)
+    payload = {"x": [None, None], "text": row["text"]}
+    assert stored_points(shared_server, name) == {1: {"vector": [1, 2], "payload": payload}}
+
+
+def test_misplaced_ids_and_vectors_are_reported(tool, tmp_path):
+    rows = [{"vector": [1, 2]}, {"vectors": [1, 2]}, {"id": 7, "vector": [1, 2]}]
+    write_jsonl(tmp_path / "in.jsonl", rows)
+    assert "row 3: the row has an 'id'" in tool.fails("import", "misplaced", "in.jsonl")
+    warnings = tool.run("import", "misplaced", "in.jsonl", "--skip-bad-rows").stderr
+    assert "1 of 2 points have no vector" in warnings and "in.jsonl, row 2." in warnings
+
+
 def test_numpy_with_ids_and_payloads(tool, shared_server, stored_points, tmp_path):
     np.save("v.npy", np.array([[1, 2], [3, 4]], np.uint8))
     key = uuid.UUID(int=0xABC)
@@ -145,13 +208,21 @@ def test_numpy_with_ids_and_payloads(tool, shared_server, stored_points, tmp_pat
         ("text.jsonl", "text.jsonl, row 1: "),
         ("pickle.npy", "pickle.npy is not a readable .npy file"),
         ("absent.jsonl", "No such file"),
+        ("absent", "No such file"),
         ("text.csv", "expected a .parquet, .jsonl or .npy file"),
+        ("text.jsonl.gz", "text.jsonl.gz: cannot read from row 1"),
+        ("cut.jsonl.gz", "cut.jsonl.gz: cannot read from row"),
+        ("empty.jsonl", "the input has no rows"),
+        ("other.jsonl", "--vector. The columns are: id, embedding"),
     ],
 )
 def test_unusable_input_creates_nothing(tool, shared_server, tmp_path, arguments, message):
     pq.write_table(pa.table({"a": [[1.0]], "b": [[1.0]], "s": ["x"]}), "two.parquet")
     np.save("pickle.npy", np.array([[{}]]))
-    for suffix in ("parquet", "npy", "jsonl", "csv"):
+    write_jsonl(tmp_path / "empty.jsonl", [])
+    other = write_jsonl(tmp_path / "other.jsonl", [{"id": 1, "embedding": [1, 2]}])
+    (tmp_path / "cut.jsonl.gz").write_bytes(gzip.compress(other.read_bytes())[:-10])
+    for suffix in ("parquet", "npy", "jsonl", "jsonl.gz", "csv"):
         (tmp_path / f"text.{suffix}").write_text("plain text")
     assert message in tool.fails("import", "unusable", *arguments.split())
     assert shared_server.http("GET", "/collections/unusable")[0] == 404

@@ -15,9 +15,7 @@ from vectron_tools.data.collection import Collection, without_nulls
 from vectron_tools.data.columns import ColumnMapping
 from vectron_tools.data.errors import TransferError, print_status
 from vectron_tools.data.loader import Loader, LoadOptions
-from vectron_tools.data.source import METRICS, FileSource
-
-_DATA_SUFFIXES = (".parquet", ".pq", ".jsonl", ".ndjson", ".npy")
+from vectron_tools.data.source import METRICS, FileSource, InputFile, find_files
 
 
 def _integer(low, high):
@@ -126,7 +124,7 @@ def _parser():
         metavar="PATH",
         nargs="+",
         type=pathlib.Path,
-        help=".parquet, .jsonl or .npy files, directories of them, or one export directory",
+        help=".parquet, .jsonl, .jsonl.gz or .npy files, directories of them, or one export",
     )
     _add_load_options(command)
     add = command.add_argument_group("files that are not an export directory").add_argument
@@ -222,10 +220,10 @@ def _vector_columns(values):
 
 def _data_files(path):
     if not path.is_dir():
-        return [path]
+        return [InputFile(path, {})]
     if (path / export.MANIFEST).exists():
         raise TransferError(f"{path} is an export directory, so it must be the only input")
-    files = sorted(each for each in path.iterdir() if each.suffix.lower() in _DATA_SUFFIXES)
+    files = list(find_files(path, {}))
     if not files:
         raise TransferError(f"{path} has no .parquet, .jsonl or .npy files")
     return files
@@ -239,7 +237,7 @@ def _import(args, open_collection):
         source = export.ExportSource.open(args.paths[0])
     else:
         files = [file for path in args.paths for file in _data_files(path)]
-        suffixes = [file.suffix.lower() for file in files]
+        suffixes = [file.path.suffix.lower() for file in files]
         if args.payloads and suffixes != [".npy"]:
             raise TransferError("--payloads requires exactly one .npy file")
         if ".npy" in suffixes and not args.payloads and mapping != ColumnMapping():

@@ -1,6 +1,10 @@
 """JSON Lines files, with one object per point."""
 
+import codecs
+import gzip
 import itertools
+import re
+import zlib
 
 import msgspec
 import numpy as np
@@ -12,18 +16,32 @@ from vectron_tools.data.errors import TransferError
 from vectron_tools.data.points import FLOAT, BadRow, Multi, Point, Sparse
 
 _LINE_BYTES_MAX = 256 << 20
-_decode_members = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_decode_object = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
+_STRING_OR_NOT_FINITE = re.compile(rb'("(?:[^"\\]++|\\.)*+"?)|NaN|-?Infinity')
+
+
+def _decode_members(line):
+    try:
+        return _decode_object(line)
+    except msgspec.DecodeError:
+        # NaN and Infinity are not JSON, but Python's json module writes them.
+        return _decode_object(_STRING_OR_NOT_FINITE.sub(lambda found: found[1] or b"null", line))
 
 
 def read_lines(path):
-    with open(path, "rb", buffering=1 << 20) as file:
+    """Yields the lines without a byte order mark. Decompresses a file whose name ends in .gz."""
+    is_compressed = path.suffix.lower() == ".gz"
+    with gzip.open(path) if is_compressed else open(path, "rb", buffering=1 << 20) as file:
         for row in itertools.count(1):
-            line = file.readline(_LINE_BYTES_MAX)
+            try:
+                line = file.readline(_LINE_BYTES_MAX)
+            except (EOFError, OSError, zlib.error) as error:
+                raise TransferError(f"{path}: cannot read from row {row}: {error}") from None
             if not line:
                 return
             if len(line) == _LINE_BYTES_MAX:
                 raise TransferError(f"{path}, row {row}: the line exceeds {_LINE_BYTES_MAX} bytes")
-            yield line
+            yield line.removeprefix(codecs.BOM_UTF8) or b"\n"
 
 
 class JsonlFile:
@@ -32,7 +50,8 @@ class JsonlFile:
     def __init__(self, path, mapping):
         self.path = path
         self.row_count = sum(1 for _ in read_lines(path))
-        self._mapping = mapping.resolve(path, self._first_keys(), {"": "vector"})
+        self.columns = self._first_keys()
+        self._mapping = mapping.resolve(path, self.columns, {"": "vector"})
 
     def rows(self, start, first_id):
         """Yields a Point, a BadRow or, for a blank line, None. See `FileSource`."""
@@ -61,6 +80,8 @@ class JsonlFile:
         for name, key in mapping.vectors.items():
             vectors |= points.parse_vectors(msgspec.json.decode(members.get(key, b"null")), name)
         keys = mapping.payload_columns(members)
+        if mapping.id is None and "id" in keys:
+            raise ValueError("the row has an 'id', but the first row has none")
         if keys == [PAYLOAD_COLUMN]:
             payload = members[PAYLOAD_COLUMN]
         else:

@@ -41,6 +41,8 @@ class _State(msgspec.Struct):
     written_count: int = 0
     skipped_count: int = 0
     skip_log_bytes: int = 0
+    vectorless_count: int = 0  # points that were written without any vector
+    first_vectorless: str = ""  # its file and row
     finished: bool = False
 
 
@@ -82,6 +84,11 @@ class Loader:
         if state.skipped_count:
             print_status(
                 f"warning: {state.skipped_count} rows were skipped. See {self._skip_log.path}."
+            )
+        if state.vectorless_count and self._source.expects_vectors:
+            print_status(
+                f"warning: {state.vectorless_count} of {state.written_count} points have no "
+                f"vector, so no vector search finds them. The first is {state.first_vectorless}."
             )
         return {
             "collection": collection.name,
@@ -200,6 +207,10 @@ class Loader:
             )
         if reasons:
             self._skip_log.append(batch, reasons)
+        for index, row in enumerate(batch.rows):
+            if type(row) is Point and not row.vectors and index not in reasons:
+                state.vectorless_count += 1
+                state.first_vectorless = state.first_vectorless or batch.locate(index)
         state.position, state.cursor = batch.position + len(batch.rows), batch.cursor
         state.written_count += sum(row is not None for row in batch.rows) - len(reasons)
         state.skipped_count += len(reasons)

@@ -39,6 +39,7 @@ class NumpyFile:
     def __init__(self, matrices, others=None):
         self._matrices = matrices
         self._others = others
+        self.columns = others.columns if others else []
         counts = {path: len(_open_matrix(path)) for path in matrices.values()}
         if others:
             counts[others.path] = others.row_count

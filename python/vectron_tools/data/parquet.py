@@ -26,6 +26,12 @@ def _is_list(kind):
     return isinstance(kind, pa.ListType | pa.LargeListType | pa.FixedSizeListType)
 
 
+def _storage_type(kind):
+    """Returns the list type that a one-dimensional tensor is stored as, and others unchanged."""
+    is_vector = isinstance(kind, pa.FixedShapeTensorType) and len(kind.shape) == 1
+    return kind.storage_type if is_vector else kind
+
+
 def _read_dense(column):
     column = column.cast(_FLOATS, safe=False)
     # A null component becomes NaN, which the server rejects.
@@ -53,6 +59,7 @@ def _read_sparse(column):
 
 def _vector_reader(kind):
     """Returns the function that converts a column of this Arrow type to vectors, or None."""
+    kind = _storage_type(kind)
     if pa.types.is_struct(kind) and {field.name for field in kind} == {"indices", "values"}:
         return _read_sparse
     if not _is_list(kind):
@@ -62,9 +69,24 @@ def _vector_reader(kind):
     return _read_multi if _vector_reader(kind.value_type) is _read_dense else None
 
 
+def _in_microseconds(kind):
+    """Returns the type with microseconds for nanoseconds, which Python's times cannot hold."""
+    if getattr(kind, "unit", None) == "ns":
+        if pa.types.is_timestamp(kind):
+            return pa.timestamp("us", kind.tz)
+        return pa.duration("us") if pa.types.is_duration(kind) else pa.time64("us")
+    if pa.types.is_struct(kind):
+        return pa.struct([field.with_type(_in_microseconds(field.type)) for field in kind])
+    if pa.types.is_map(kind):
+        if (item_type := _in_microseconds(kind.item_type)) != kind.item_type:
+            return pa.map_(kind.key_type, item_type)
+    elif _is_list(kind) and (item_type := _in_microseconds(kind.value_type)) != kind.value_type:
+        return pa.large_list(item_type)
+    return kind
+
+
 def _read_values(column):
-    if pa.types.is_timestamp(column.type) and column.type.unit == "ns":
-        column = column.cast(pa.timestamp("us", column.type.tz), safe=False)
+    column = column.cast(_in_microseconds(column.type), safe=False)
     return column.to_pylist(maps_as_pydicts="strict")
 
 
@@ -73,12 +95,19 @@ def _payload_text(value):
 
 
 class ParquetFile:
-    """Reads a few megabytes at a time, whatever the size of the row groups."""
+    """Reads a few megabytes at a time, whatever the size of the row groups.
 
-    def __init__(self, path, mapping):
+    `partition` has further columns, each with one string or None for all rows.
+    """
+
+    def __init__(self, path, mapping, partition=None):
         self.path = path
         with self._open() as file:
             schema, self.row_count = file.schema_arrow, file.metadata.num_rows
+        self._partition = {k: v for k, v in (partition or {}).items() if k not in schema.names}
+        for name in self._partition:
+            schema = schema.append(pa.field(name, pa.string()))
+        self.columns = schema.names
         exported = (schema.metadata or {}).get(_VECTORS_KEY)
         self._has_text_ids = exported is not None and _TEXT_ID_COLUMN in schema.names
         if exported is not None:
@@ -103,6 +132,8 @@ class ParquetFile:
         row = start
         try:
             for chunk in self._chunks(start):
+                for name, value in self._partition.items():
+                    chunk = chunk.append_column(name, pa.array([value] * len(chunk), pa.string()))
                 yield from self._convert(chunk, first_id + row)
                 row += len(chunk)
         except (pa.ArrowException, OSError) as error:
@@ -117,13 +148,11 @@ class ParquetFile:
             raise TransferError(f"{self.path} is not a readable Parquet file: {error}") from None
 
     def _guess_vector(self, schema, mapping):
-        found = [
-            field.name
-            for field in schema
-            if _is_list(field.type)
-            and pa.types.is_floating(field.type.value_type)
-            and field.name not in mapping.excluded
-        ]
+        kinds = {f.name: _storage_type(f.type) for f in schema if f.name not in mapping.excluded}
+        lists = {name: kind for name, kind in kinds.items() if _is_list(kind)}
+        if "vector" in lists and _vector_reader(lists["vector"]):
+            return {"": "vector"}
+        found = [name for name, kind in lists.items() if pa.types.is_floating(kind.value_type)]
         if len(found) > 1:
             raise TransferError(
                 f"{self.path}: several columns could be vectors ({', '.join(found)}). Choose with "

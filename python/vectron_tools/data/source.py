@@ -2,6 +2,9 @@
 
 import abc
 import collections
+import os
+import pathlib
+import urllib.parse
 from typing import NamedTuple
 
 from vectron_tools.data.collection import Settings
@@ -19,6 +22,8 @@ METRICS = {
 }
 _BATCH_BYTES = 4 << 20
 _SAMPLE_ROWS = 1000
+# A directory's .json files are not included, because they usually describe the data.
+_DIRECTORY_SUFFIXES = (".parquet", ".pq", ".jsonl", ".ndjson", ".npy")
 
 
 class Batch(NamedTuple):
@@ -40,6 +45,7 @@ class Source(abc.ABC):
     row_count: int  # may be an estimate
     fingerprint: object  # a JSON value that changes if positions lose their meaning
     has_unique_ids = True
+    expects_vectors = False  # whether a point without a vector suggests a mistake
     aliases = ()
 
     @abc.abstractmethod
@@ -70,12 +76,40 @@ def file_batches(file, first_id, size, start):
         yield Batch(str(file.path), start + 1, first_id + start, rows)
 
 
-def open_file(path, mapping, payloads=None):
+class InputFile(NamedTuple):
+    path: pathlib.Path
+    partition: dict[str, str | None]  # from directories named KEY=VALUE, as Hive and Spark write
+
+
+def _suffix(path):
+    """Returns the extension that tells the format. JSONL files may have .gz after it."""
+    name = path.name.lower()
+    if name.endswith((".jsonl.gz", ".ndjson.gz", ".json.gz")):
+        name = name.removesuffix(".gz")
+    return os.path.splitext(name)[1]
+
+
+def find_files(directory, partition):
+    """Yields an InputFile for each data file at any depth below `directory`, in order of name."""
+    for path in sorted(directory.iterdir()):
+        key, is_partition, value = map(urllib.parse.unquote, path.name.partition("="))
+        # Such names are used for markers, logs, checksums and unfinished output.
+        if path.name.startswith(".") or (path.name.startswith("_") and not is_partition):
+            continue
+        if path.is_dir():
+            column = {key: None if value == "__HIVE_DEFAULT_PARTITION__" else value}
+            yield from find_files(path, partition | column if is_partition else partition)
+        elif _suffix(path) in _DIRECTORY_SUFFIXES:
+            yield InputFile(path, partition)
+
+
+def open_file(path, mapping, payloads=None, partition=None):
     """Opens a file by its extension. `payloads` is the JSONL file that accompanies a .npy file."""
-    match path.suffix.lower():
+    path.stat()  # Report a missing file or directory as such, whatever its extension.
+    match _suffix(path):
         case ".parquet" | ".pq":
-            return ParquetFile(path, mapping)
-        case ".jsonl" | ".ndjson":
+            return ParquetFile(path, mapping, partition)
+        case ".jsonl" | ".ndjson" | ".json":
             return JsonlFile(path, mapping)
         case ".npy":
             return NumpyFile({"": path}, payloads and JsonlFile(payloads, mapping))
@@ -93,15 +127,17 @@ def _vector_shape(vector):
 class FileSource(Source):
     """Files from any producer, read in order.
 
-    A file has a `path`, a `row_count` and a method `rows(start, first_id)`, which yields one item
-    per row after skipping `start` rows. If the file has no ids, its first row gets `first_id`.
+    A file has a `path`, `columns`, a `row_count` and a method `rows(start, first_id)`, which yields
+    one item per row after skipping `start` rows. Without ids, its first row gets `first_id`.
     """
 
     has_unique_ids = False
+    expects_vectors = True
 
-    def __init__(self, paths, mapping, distance, payloads=None):
+    def __init__(self, inputs, mapping, distance, payloads=None):
+        paths = [each.path for each in inputs]
         self._distance = distance
-        self._files = [open_file(path, mapping, payloads) for path in paths]
+        self._files = [open_file(path, mapping, payloads, partition) for path, partition in inputs]
         self.row_count = sum(file.row_count for file in self._files)
         self.fingerprint = [mapping] + [
             (str(path.resolve()), path.stat().st_size, path.stat().st_mtime_ns)
@@ -120,8 +156,14 @@ class FileSource(Source):
                         shapes[name][_vector_shape(vector)] += 1
             if batch.position + len(batch.rows) >= _SAMPLE_ROWS:
                 break
+        if not self.row_count:
+            raise TransferError("the input has no rows, so the collection's vectors are unknown")
         if not shapes:
-            hint = "the first rows have no vectors. Name the column with --vector."
+            first = next(file for file in self._files if file.row_count)
+            hint = (
+                f"{first.path}: the first rows have no vectors. Name the column with --vector. "
+                f"The columns are: {', '.join(first.columns)}"
+            )
             raise TransferError(problems[0] if problems else hint)
         vectors = []
         for name, counts in shapes.items():
