@@ -47,10 +47,12 @@ export function App() {
                 </Button>
               ))}
             </Group>
-            <ApiKeyButton />
-            <Button variant="default" size="xs" onClick={toggleColorScheme}>
-              {isDark ? "Light theme" : "Dark theme"}
-            </Button>
+            <Group gap="xs">
+              <ApiKeyButton />
+              <Button variant="default" size="xs" onClick={toggleColorScheme}>
+                {isDark ? "Light theme" : "Dark theme"}
+              </Button>
+            </Group>
           </Group>
         </Container>
       </Paper>
@@ -65,9 +67,13 @@ export function App() {
             <Route path="/cluster" component={ClusterPage} />
             <Route path="/collections" component={CollectionsPage} />
             <Route path="/collections/:name/:tab?">
-              {({ name, tab }) => <CollectionPage key={name} name={name} tab={tab} />}
+              {({ name, tab }) => (
+                <CollectionPage key={name} name={decodeURIComponent(name)} tab={tab} />
+              )}
             </Route>
-            <Route path="/query/:name?">{({ name }) => <QueryPage name={name} />}</Route>
+            <Route path="/query/:name?">
+              {({ name }) => <QueryPage name={name && decodeURIComponent(name)} />}
+            </Route>
             <Redirect to="/cluster" replace />
           </Switch>
         </ErrorBoundary>

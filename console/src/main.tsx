@@ -24,11 +24,18 @@ const theme = createTheme({
   },
 });
 
+// The router applies decodeURI, which decodes "%25" but not "%2B", so its result is ambiguous. This
+// cancels that step, and the routes decode their parameters themselves.
+function useEncodedLocation(): ReturnType<typeof useHashLocation> {
+  const [location, navigate] = useHashLocation();
+  return [location.replaceAll("%", "%25"), navigate];
+}
+
 createRoot(document.getElementById("root")!).render(
   <StrictMode>
     <MantineProvider theme={theme} defaultColorScheme="auto">
       <QueryClientProvider client={queryClient}>
-        <Router hook={useHashLocation}>
+        <Router hook={useEncodedLocation} hrefs={(path) => `#${path}`}>
           <ModalsProvider>
             <App />
           </ModalsProvider>

@@ -1,6 +1,7 @@
 """Drives the web console in Chromium against a real cluster."""
 
 import re
+import urllib.parse
 import urllib.request
 
 from playwright.sync_api import expect
@@ -127,6 +128,33 @@ def test_payloads_are_text_and_large_ids_are_exact(page, create_collection):
     page.get_by_role("link", name="Run a query").click()
     button(page, "Run (Ctrl+Enter)").click()
     expect_text(panel(page, "Results"))
+
+
+def test_awkward_names_open_and_fit_a_narrow_window(page, create_collection):
+    name = "R&D #1, 50%2B é+" + "x" * 60
+    point = {"id": "0f8fad5b-d9cb-469f-a165-70867728950e", "vector": [0, 0], "payload": {"a": 1}}
+    create_collection(urllib.parse.quote(name), [point])
+    page.set_viewport_size({"width": 420, "height": 800})
+    page.goto("/dashboard#/collections")
+    page.get_by_role("link", name=name).click()
+    page.get_by_role("tab", name="Points").click()
+    page.reload()
+    expect(page.get_by_role("heading", name=name)).to_be_visible()
+    expect(first_column(panel(page, "Page 1"))).to_have_text([point["id"]])
+    assert page.evaluate("document.documentElement.scrollWidth") <= 420
+    page.get_by_role("link", name="Run a query").click()
+    expect(page.get_by_label("Collection")).to_have_value(name)
+    expect(button(page, "Run (Ctrl+Enter)")).to_be_visible()
+
+
+def test_projection_prefers_an_informative_field(page, create_collection):
+    points = [
+        {"id": i, "vector": [i, 0], "payload": {"rare": i == 0, "key": f"k{i}", "kind": i % 4}}
+        for i in range(60)
+    ]
+    create_collection("skewed", points)
+    page.goto("/dashboard#/collections/skewed/projection")
+    expect(page.get_by_label("Color by")).to_have_value("kind")
 
 
 def test_projection_is_colored_by_a_payload_field(page, shirts):

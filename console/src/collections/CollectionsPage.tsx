@@ -30,7 +30,7 @@ function CollectionRow({ name }: { name: string }) {
             <StatusBadge collection={data} />
           </Table.Td>
           <Table.Td>{formatCount(data.points_count)}</Table.Td>
-          <Table.Td>{vectorFields(data).map(describeVector).join("; ")}</Table.Td>
+          <Table.Td>{vectorFields(data).map(describeVector).join("; ") || "None"}</Table.Td>
           <Table.Td>{data.config.params.shard_number}</Table.Td>
           <Table.Td>{data.config.params.replication_factor}</Table.Td>
         </>

@@ -3,7 +3,7 @@
 import { isObject, toJson } from "../api/json";
 import type { Point } from "../api/types";
 import { GRAY, PALETTE } from "../components/charts";
-import { truncate } from "../format";
+import { sum, truncate } from "../format";
 
 const FIELDS_MAX = 200;
 const DEPTH_MAX = 4;
@@ -46,13 +46,15 @@ function categories(column: Map<number, unknown>) {
   return [...members].sort((a, b) => b[1].length - a[1].length);
 }
 
-/** The field whose most frequent values cover the most points, if it has several values. */
+/** The field whose colors carry the most information, so neither a unique nor a constant one. */
 export function defaultField(columns: Columns) {
-  const coverage = [...columns].map(([field, column]) => {
-    const top = categories(column).slice(0, PALETTE.length);
-    return { field, count: top.length > 1 ? top.flatMap(([, members]) => members).length : 0 };
+  const scores = [...columns].map(([field, column]) => {
+    const counts = categories(column)
+      .slice(0, PALETTE.length)
+      .map(([, members]) => members.length);
+    return { field, bits: sum(counts.map((count) => count * Math.log2(column.size / count))) };
   });
-  return coverage.sort((a, b) => b.count - a.count)[0]?.field;
+  return scores.sort((a, b) => b.bits - a.bits)[0]?.field;
 }
 
 /** Splits numbers into ranges with about equally many points. Equal numbers stay together. */

@@ -28,7 +28,8 @@ function PayloadPreview({ payload }: Pick<Point, "payload">) {
           <Text span inherit key={key} mr="md">
             <Text span inherit c="dimmed">
               {truncate(key, 50)}:
-            </Text>{" "}
+            </Text>
+            &nbsp;
             <bdi>{truncate(typeof value === "string" ? value : toJson(value), 200)}</bdi>
           </Text>
         ))}
@@ -36,41 +37,49 @@ function PayloadPreview({ payload }: Pick<Point, "payload">) {
   );
 }
 
-export function PointTable(props: { points: Point[]; onFindSimilar?: (point: Point) => void }) {
-  const { points, onFindSimilar } = props;
+export function PointTable(props: {
+  points: Point[];
+  maxHeight?: number;
+  onFindSimilar?: (point: Point) => void;
+}) {
+  const { points, maxHeight, onFindSimilar } = props;
   const hasScores = points.some(({ score }) => score !== undefined);
   return (
-    <Table highlightOnHover>
-      <Table.Thead>
-        <Table.Tr>
-          <Table.Th miw={80}>ID</Table.Th>
-          {hasScores && <Table.Th miw={90}>Score</Table.Th>}
-          <Table.Th w="100%">Payload</Table.Th>
-          {onFindSimilar && <Table.Td />}
-        </Table.Tr>
-      </Table.Thead>
-      <Table.Tbody>
-        {points.map((point) => (
-          <Table.Tr key={toJson(point.id)}>
-            <Table.Td style={{ whiteSpace: "nowrap" }}>
-              <Anchor component="button" size="sm" onClick={() => showPoint(point)}>
-                {truncate(String(point.id), 40)}
-              </Anchor>
-            </Table.Td>
-            {hasScores && <Table.Td>{Number(point.score).toPrecision(6)}</Table.Td>}
-            <Table.Td>
-              <PayloadPreview payload={point.payload} />
-            </Table.Td>
-            {onFindSimilar && (
-              <Table.Td>
-                <Button variant="subtle" size="compact-xs" onClick={() => onFindSimilar(point)}>
-                  Find similar
-                </Button>
-              </Table.Td>
-            )}
+    <Table.ScrollContainer minWidth={0} maxHeight={maxHeight} type="native">
+      <Table highlightOnHover>
+        <Table.Thead>
+          <Table.Tr>
+            <Table.Th miw={80}>ID</Table.Th>
+            {hasScores && <Table.Th miw={90}>Score</Table.Th>}
+            <Table.Th w="100%" miw={200}>
+              Payload
+            </Table.Th>
+            {onFindSimilar && <Table.Td />}
           </Table.Tr>
-        ))}
-      </Table.Tbody>
-    </Table>
+        </Table.Thead>
+        <Table.Tbody>
+          {points.map((point) => (
+            <Table.Tr key={toJson(point.id)}>
+              <Table.Td style={{ whiteSpace: "nowrap" }}>
+                <Anchor component="button" size="sm" onClick={() => showPoint(point)}>
+                  {truncate(String(point.id), 40)}
+                </Anchor>
+              </Table.Td>
+              {hasScores && <Table.Td>{Number(point.score).toPrecision(6)}</Table.Td>}
+              <Table.Td>
+                <PayloadPreview payload={point.payload} />
+              </Table.Td>
+              {onFindSimilar && (
+                <Table.Td>
+                  <Button variant="subtle" size="compact-xs" onClick={() => onFindSimilar(point)}>
+                    Find similar
+                  </Button>
+                </Table.Td>
+              )}
+            </Table.Tr>
+          ))}
+        </Table.Tbody>
+      </Table>
+    </Table.ScrollContainer>
   );
 }

@@ -1,4 +1,4 @@
-import { Button, Group, NativeSelect, SimpleGrid, Stack, Table, Text } from "@mantine/core";
+import { Button, Group, NativeSelect, SimpleGrid, Stack, Text } from "@mantine/core";
 import { getHotkeyHandler, useSessionStorage } from "@mantine/hooks";
 import { useMutation } from "@tanstack/react-query";
 import { lazy, Suspense } from "react";
@@ -56,7 +56,7 @@ export function QueryForm(props: CollectionProps & { examples: Record<string, st
             </Suspense>
           </div>
           <Group justify="space-between">
-            <Text size="xs" c="dimmed" ff="monospace">
+            <Text size="xs" c="dimmed" ff="monospace" flex={1} truncate>
               POST {collectionPath(name)}/points/query
             </Text>
             <Button onClick={() => run.mutate()}>Run (Ctrl+Enter)</Button>
@@ -72,11 +72,7 @@ export function QueryForm(props: CollectionProps & { examples: Record<string, st
           {run.isPending && <Loading />}
           <ErrorAlert error={run.error} />
           {run.isSuccess && points.length === 0 && <Empty title="No point matches the query" />}
-          {points.length > 0 && (
-            <Table.ScrollContainer minWidth={0} maxHeight={440} type="native">
-              <PointTable points={points.slice(0, ROWS_MAX)} />
-            </Table.ScrollContainer>
-          )}
+          {points.length > 0 && <PointTable points={points.slice(0, ROWS_MAX)} maxHeight={440} />}
         </Panel>
         {run.data?.explanations && <Explanations steps={run.data.explanations} />}
       </Stack>
