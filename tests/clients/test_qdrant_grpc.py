@@ -184,6 +184,8 @@ def test_collection_settings(clients):
         info = client.get_collection(name)
         config = info.config
         settings = [config.params, config.hnsw_config, config.quantization_config, config.metadata]
+        assert config.wal_config, "older clients reject null"
+        settings += [config.wal_config]
         return [*settings, config.strict_mode_config, info.payload_schema, info.points_count]
 
     check_same(clients, read)

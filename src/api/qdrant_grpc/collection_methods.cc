@@ -62,10 +62,6 @@ Status GetCollection(Rpc<pb::GetCollectionInfoRequest, pb::GetCollectionInfoResp
                      const RequestOptions& options) {
   const auto fill = [](const gateway::CollectionDetails& details,
                        pb::GetCollectionInfoResponse* out) {
-    // Clients require these placeholders, although they accept a null wal_config over REST.
-    pb::WalConfigDiff* const wal = out->mutable_result()->mutable_config()->mutable_wal_config();
-    wal->set_wal_capacity_mb(1);
-    wal->set_wal_segments_ahead(0);
     return FillSettings(rest::WriteCollectionInfo(details.report, details.indexed_counts),
                         out->mutable_result());
   };

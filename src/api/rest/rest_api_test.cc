@@ -170,7 +170,8 @@ TEST_F(RestApiTest, DescribesACollection) {
       R"("hnsw_config":{"m":32,"ef_construct":64,"full_scan_threshold":0,"max_indexing_threads":0,)"
       R"("on_disk":false},"optimizer_config":{"deleted_threshold":0,"vacuum_min_vector_number":100,)"
       R"("default_segment_number":1,"indexing_threshold":10000,"flush_interval_sec":0},)"
-      R"("wal_config":null,"quantization_config":null,"quantization":"Disabled"},"payload_schema":{}})");
+      R"("wal_config":{"wal_capacity_mb":1,"wal_segments_ahead":0},)"
+      R"("quantization_config":null,"quantization":"Disabled"},"payload_schema":{}})");
 }
 
 TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {

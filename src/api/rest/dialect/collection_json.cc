@@ -357,9 +357,8 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
   json->Key("optimizer_config").Begin('{').Key("deleted_threshold").Value(0);
   json->Key("vacuum_min_vector_number").Value(100).Key("default_segment_number").Value(1);
   json->Key("indexing_threshold").Value(0).Key("flush_interval_sec").Value(0).End('}');
-  json->Key("wal_config")
-      .Raw(hints.HasAny("config/wal_config/") ? R"({"wal_capacity_mb":1,"wal_segments_ahead":0})"
-                                              : "null");
+  // Older clients reject a null wal_config.
+  json->Key("wal_config").Raw(R"({"wal_capacity_mb":1,"wal_segments_ahead":0})");
   WriteQuantization(common.quantization, json);
   // Clients accept only null above, which a new collection would take for the default.
   if (common.quantization == Quantization::kNone) json->Key("quantization").Value("Disabled");

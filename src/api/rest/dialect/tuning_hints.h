@@ -28,12 +28,13 @@ class TuningHints {
 
   // Hides a hint that contradicts a real setting.
   void Hide(const std::string& path) { values_.erase(path); }
-  // Whether there is a hint below `prefix`, which ends with '/'.
-  bool HasAny(const std::string& prefix) const;
   // Returns the JSON object `object` with the hints below `prefix` added or replaced.
   std::string Overlay(const std::string& prefix, std::string_view object) const;
 
  private:
+  // Whether there is a hint below `prefix`, which ends with '/'.
+  bool HasAny(const std::string& prefix) const;
+
   std::map<std::string, std::string> values_;  // From path to JSON text.
 };
 
