@@ -44,6 +44,9 @@ def test_open_webui(client):
     tenant = models.Filter(must=[equals("tenant_id", "a")], should=[])
     assert numbers(client.query_points(name, [0, 1], query_filter=tenant).points) == [4, 2, 0]
     assert numbers(client.scroll(name, tenant, limit=999_999_999)[0]) == [0, 2, 4]
+    chosen = models.HasIdCondition(has_id=[str(uuid.UUID(int=n)) for n in (0, 1)])
+    client.delete(name, models.FilterSelector(filter=models.Filter(must=[*tenant.must, chosen])))
+    assert client.count(name).count == 5
     client.delete(name, models.FilterSelector(filter=tenant))
     assert client.count(name).count == 3
     hnsw = client.get_collection(name).config.hnsw_config
@@ -62,7 +65,7 @@ def test_dify(client):
         type="text", tokenizer="multilingual", min_token_len=2, max_token_len=20, lowercase=True
     )
     client.create_payload_index(name, "page_content", text)
-    contents = ["Red shoes", "Blue hats"]
+    contents = ["Red shoes", "向量数据库很快"]
     client.upsert(
         name, [point(n, [3, 4 * n], group_id="g", page_content=contents[n]) for n in (0, 1)]
     )
@@ -70,9 +73,16 @@ def test_dify(client):
     group = models.Filter(must=[equals("group_id", "g")])
     hits = client.query_points(name, [3, 4], query_filter=group, with_vectors=True).points
     assert [hit.vector for hit in hits] == [[0.6, 0.8], [1, 0]]
-    words = models.FieldCondition(key="page_content", match=models.MatchText(text="shoes"))
-    assert numbers(client.scroll(name, models.Filter(must=[words]))[0]) == [0]
+    for word, found in [("SHOES", [0]), ("数据库", [1]), ("a", [])]:
+        words = models.FieldCondition(key="page_content", match=models.MatchText(text=word))
+        assert numbers(client.scroll(name, models.Filter(must=[words]))[0]) == found
     assert client.get_collection(name).config.hnsw_config.model_dump(exclude_none=True) == hnsw
+
+    no_ids = models.FieldCondition(key="metadata.doc_id", match=models.MatchAny(any=[]))
+    client.delete(name, models.Filter(must=[no_ids]))
+    assert client.count(name).count == 2
+    with pytest.raises(UnexpectedResponse, match="404"):
+        client.delete("Vector_index_2_Node", group)
 
 
 def test_roo_code(client):
@@ -95,6 +105,12 @@ def test_roo_code(client):
     assert numbers(
         client.query_points(name, [1, 0], query_filter=code, score_threshold=0.4).points
     ) == [1]
+
+    files = [[equals("pathSegments.0", part)] for part in [*map(str, range(600)), "src"]]
+    client.delete(name, models.Filter(should=[models.Filter(must=file) for file in files]))
+    assert numbers(client.scroll(name)[0]) == [0]
+    client.delete(name, models.Filter(must=[]))
+    assert client.count(name).count == 0
 
 
 def test_payload_only_collection(client):
