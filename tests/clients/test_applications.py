@@ -106,7 +106,7 @@ def test_roo_code(client):
         client.query_points(name, [1, 0], query_filter=code, score_threshold=0.4).points
     ) == [1]
 
-    files = [[equals("pathSegments.0", part)] for part in [*map(str, range(600)), "src"]]
+    files = [[equals("pathSegments.0", part)] for part in [*map(str, range(5000)), "src"]]
     client.delete(name, models.Filter(should=[models.Filter(must=file) for file in files]))
     assert numbers(client.scroll(name)[0]) == [0]
     client.delete(name, models.Filter(must=[]))

@@ -169,7 +169,7 @@ struct Condition {
   std::variant<FieldCondition, HasId, HasVector, Slice, Nested, Filter, HasIdSet> body;
 };
 
-inline constexpr size_t kFilterConditionsMax = 4'096;
+inline constexpr size_t kFilterConditionsMax = 65'536;
 inline constexpr size_t kFilterDepthMax = 32;
 inline constexpr size_t kFilterValuesMax = 1'000'000;  // Over all lists and texts.
 inline constexpr size_t kFilterTokensMax = 4'096;      // Per text condition.
