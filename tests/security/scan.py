@@ -5,8 +5,16 @@ import os
 import subprocess
 
 import pytest
+from tls_support import POINTS, call, point
 
 from vectron_tools import ROOT
+
+# With a random collection name, a request would end at the lookup of the collection.
+SCHEMATHESIS_CONFIG = """
+[[operations]]
+include-path-regex = "/(points|facet|id-sets)"
+parameters = { collection_name = "load" }
+"""
 
 
 @pytest.mark.parametrize("port", ["http", "grpc"])
@@ -21,6 +29,8 @@ def test_testssl_finds_no_weak_protocol_cipher_or_vulnerability(tls_server, port
 
 
 def test_schemathesis_causes_no_server_error(tls_server, files, tmp_path):
+    call(tls_server, "PUT", POINTS, {"points": [point(number) for number in range(100)]})
+    (tmp_path / "schemathesis.toml").write_text(SCHEMATHESIS_CONFIG)
     command = [
         os.environ["SCHEMATHESIS"],
         "run",
@@ -29,7 +39,11 @@ def test_schemathesis_causes_no_server_error(tls_server, files, tmp_path):
         f"--header=api-key: {files.api_key}",
         f"--tls-verify={files.ca_cert}",
         "--checks=not_a_server_error",
+        # The coverage phase enumerates the recursive filter and query schemas, which takes tens
+        # of thousands of requests for one route.
+        "--phases=examples,fuzzing",
         "--max-examples=25",
+        "--suppress-health-check=all",
     ]
     subprocess.run(command, cwd=tmp_path, timeout=3600, check=True)
     assert tls_server.http("GET", "/readyz")[0] == 200
