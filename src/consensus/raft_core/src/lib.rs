@@ -4,6 +4,7 @@
 //! - `log_cache` implements the raft-rs `Storage`.
 //! - `catch_up` sends on-disk entries to lagging followers.
 //! - `checks` rejects messages that would make raft-rs panic or misbehave.
+//! - `read_index` confirms a follower's read without heartbeats when that is safe.
 //! - `codec` defines the entry encoding used by the bridge and the log.
 
 mod catch_up;
@@ -12,6 +13,7 @@ mod codec;
 mod log_cache;
 mod membership;
 mod node;
+mod read_index;
 
 use membership::{encode_addition, encode_removal};
 use node::{new_node, Node};

@@ -1,0 +1,145 @@
+//! Lets a follower obtain a read index in one round trip (ADR 68).
+//!
+//! A read index is valid if a quorum was still in the leader's term after the read began (Raft
+//! thesis section 6.4). raft-rs always establishes that with a round of heartbeats. But a request
+//! that states the follower's term is the same evidence as that follower's heartbeat response, and
+//! in a group of three, the follower and the leader are a quorum.
+
+use raft::eraftpb::{Entry, Message, MessageType};
+use raft::{Raft, StateRole, Storage};
+
+/// Returns a read index request for this replica to step. The replica's term is in `log_term`,
+/// because raft-rs requires `term` to be 0. A leader that ignores the field sends heartbeats.
+pub fn request(raft: &Raft<impl Storage>, context: &[u8]) -> Message {
+    let mut entry = Entry::default();
+    entry.data = context.to_vec().into();
+    let mut request = Message::default();
+    request.set_msg_type(MessageType::MsgReadIndex);
+    request.log_term = raft.term;
+    request.mut_entries().push(entry);
+    request
+}
+
+/// Returns the response to `request` if it is a read index request that needs no heartbeats.
+pub fn confirm(raft: &Raft<impl Storage>, request: &Message) -> Option<Message> {
+    let is_confirmed = request.get_msg_type() == MessageType::MsgReadIndex
+        && raft.state == StateRole::Leader
+        && request.log_term == raft.term
+        // Until then, the commit index may be behind that of an earlier leader.
+        && raft.commit_to_current_term()
+        // Ignores learners, and requires both majorities of a joint configuration.
+        && raft.prs().has_quorum(&[raft.id, request.from].into_iter().collect());
+    if !is_confirmed {
+        return None;
+    }
+    let mut response = Message::default();
+    response.set_msg_type(MessageType::MsgReadIndexResp);
+    response.from = raft.id;
+    response.to = request.from;
+    response.term = raft.term;
+    response.index = raft.raft_log.committed;
+    response.entries = request.entries.clone();
+    Some(response)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::checks::tests::{entry, leader, message, step};
+    use crate::ffi::{Membership, Outcome, Ready};
+    use crate::membership::changes_to;
+    use crate::node::Node;
+    use protobuf::Message as _;
+    use raft::eraftpb::ConfChangeV2;
+    use MessageType::*;
+
+    /// Returns the messages that `node` sends without waiting for its disk.
+    fn sent(node: &mut Node) -> Vec<Message> {
+        let mut ready = Ready::default();
+        node.take_ready_to(&mut ready, &mut Vec::new(), &mut Vec::new());
+        node.on_persisted(ready.number);
+        ready.messages.iter().map(|m| Message::parse_from_bytes(&m.bytes).unwrap()).collect()
+    }
+
+    /// Returns the leader of {1, 2, 3} in term 2, with entry 11 of that term committed.
+    fn established_leader() -> Box<Node> {
+        let mut node = leader();
+        let mut ack = message(MsgAppendResponse, 2);
+        ack.index = 11;
+        assert_eq!(step(&mut node, ack), Outcome::Ok);
+        sent(&mut node);
+        node
+    }
+
+    fn change_members(node: &mut Node, voters: &[u64], learners: &[u64]) {
+        let target = Membership {
+            voters: voters.to_vec(),
+            learners: learners.to_vec(),
+            ..Default::default()
+        };
+        let mut change = ConfChangeV2::default();
+        change.set_changes(changes_to(&node.membership(), &target).into());
+        let data = change.write_to_bytes().unwrap();
+        let outcome = node.apply_conf_change(&data, &mut Membership::default(), &mut Vec::new());
+        assert_eq!(outcome, Outcome::Ok);
+        sent(node);
+    }
+
+    /// Returns the types of the messages that a request from a replica in `term` causes.
+    fn ask(node: &mut Node, from: u64, term: u64) -> Vec<MessageType> {
+        let mut request = message(MsgReadIndex, 0);
+        request.from = from;
+        request.log_term = term;
+        request.mut_entries().push(entry(0, 0));
+        assert_eq!(step(node, request), Outcome::Ok);
+        sent(node).iter().map(|m| m.get_msg_type()).collect()
+    }
+
+    #[test]
+    fn voter_in_the_same_term_gets_an_immediate_response() {
+        assert_eq!(ask(&mut established_leader(), 2, 2), [MsgReadIndexResp]);
+    }
+
+    #[test]
+    fn request_with_another_term_or_none_needs_heartbeats() {
+        for term in [0, 1, 3] {
+            assert_eq!(ask(&mut established_leader(), 2, term), [MsgHeartbeat; 2]);
+        }
+    }
+
+    #[test]
+    fn leader_must_have_committed_in_its_term() {
+        assert_eq!(ask(&mut leader(), 2, 2), []);
+    }
+
+    #[test]
+    fn learner_needs_heartbeats() {
+        let mut node = established_leader();
+        change_members(&mut node, &[1, 2, 3], &[4]);
+        assert_eq!(ask(&mut node, 4, 2), [MsgHeartbeat; 3]);
+    }
+
+    #[test]
+    fn joint_configuration_needs_both_majorities() {
+        let mut node = established_leader();
+        change_members(&mut node, &[1, 2, 4], &[]);
+        assert!(node.status().is_joint);
+        assert_eq!(ask(&mut node, 2, 2), [MsgReadIndexResp]);
+        assert_eq!(ask(&mut node, 3, 2), [MsgHeartbeat; 3]);
+        assert_eq!(ask(&mut node, 4, 2), [MsgHeartbeat; 3]);
+    }
+
+    #[test]
+    fn follower_states_its_term_without_waiting_for_its_disk() {
+        let mut node = established_leader();
+        let mut append = message(MsgAppend, 3);
+        (append.index, append.log_term, append.commit) = (11, 2, 12);
+        append.mut_entries().push(entry(12, 3));
+        assert_eq!(step(&mut node, append), Outcome::Ok);
+        assert_eq!(node.read_index(b"context"), Outcome::Ok);
+        let requests = sent(&mut node);
+        assert_eq!(requests.len(), 1);
+        let request = &requests[0];
+        assert_eq!((request.get_msg_type(), request.to, request.log_term), (MsgReadIndex, 2, 3));
+    }
+}
