@@ -20,7 +20,7 @@ void ReadIndexQueue::Add(WaiterPtr<LogIndex> waiter, TimePoint now) {
 
 Status ReadIndexQueue::Issue(TimePoint now) {
   if (queued_.empty()) return OkStatus();
-  // Batch all waiting reads into one request, because each request costs a heartbeat to every peer
+  // Batch all waiting reads into one request, because each request costs at least a round trip
   // (Raft thesis section 6.4). The context must be unique, or a response to an older request could
   // supply a stale read index. The counter restarts with the group, so the time is included too.
   std::string context;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <chrono>
+#include <iterator>
 #include <utility>
 
 namespace vectron::consensus {
@@ -19,6 +20,9 @@ constexpr int kHibernatedTickPeriod = 25;
 // poster, so each post would otherwise cost its own round, packet and sync. Once two groups have
 // sent within this interval, the worker waits this long to batch the following posts.
 constexpr std::chrono::microseconds kBatchDelay{400};
+// The next exchange begins after this long even if responses are missing. This bounds what a slow
+// or distant peer adds to the reads of other groups.
+constexpr std::chrono::milliseconds kExchangeWaitMax{2};
 
 }  // namespace
 
@@ -69,6 +73,13 @@ void StepWorker::PostMessage(std::shared_ptr<Replica> replica, NodeId from, size
   if (inbox_.items.size() == 1) wake_.NotifyOne();
 }
 
+void StepWorker::PostRead(std::shared_ptr<Replica> replica, WaiterPtr<LogIndex> waiter) {
+  MutexLock lock(mutex_);
+  if (closed_) return;
+  inbox_.reads.push_back({std::move(replica), std::move(waiter)});
+  if (inbox_.reads.size() == 1 && !is_exchanging_) wake_.NotifyOne();
+}
+
 void StepWorker::PostPeerLost(NodeId peer) {
   MutexLock lock(mutex_);
   // A heartbeat sent before the crash would make followers believe that the leader is still alive.
@@ -99,7 +110,7 @@ void StepWorker::Wake() {
 void StepWorker::WaitForWork(TimePoint until) {
   MutexLock lock(mutex_);
   if (std::exchange(is_burst_, false)) batch_delay_.WaitFor(mutex_, kBatchDelay);
-  while (inbox_.empty() && !wake_requested_) {
+  while (inbox_.empty() && (inbox_.reads.empty() || is_exchanging_) && !wake_requested_) {
     const Duration left = std::min(wait_until_, until) - services_.clock->Now();
     if (left <= Duration::zero()) break;
     wake_.WaitFor(mutex_, left);
@@ -121,11 +132,16 @@ bool StepWorker::RunRound() {
   Round round;
   round.now = services_.clock->Now();
   Inbox inbox = TakeInbox();
-  const bool idle = inbox.empty() && touched_.empty() && round.now < next_tick_;
+  std::move(inbox.reads.begin(), inbox.reads.end(), std::back_inserter(waiting_reads_));
+  if (round.now >= exchange_deadline_) exchange_.clear();
+  const auto is_exchange_due = [this] { return exchange_.empty() && !waiting_reads_.empty(); };
+  const bool idle =
+      inbox.empty() && touched_.empty() && round.now < next_tick_ && !is_exchange_due();
   if (!idle) {
     Deliver(std::move(inbox), &round);
     TickIfDue(&round);
     ProcessTouched(&round);
+    if (is_exchange_due()) BeginExchange(&round);
     SendOut(std::move(round));
     if (rounds_ != nullptr) rounds_->Increment();
   }
@@ -135,6 +151,8 @@ bool StepWorker::RunRound() {
                 : awake_groups_.empty()
                     ? next_tick_ + (kHibernatedTickPeriod - 1) * services_.options->tick
                     : next_tick_;
+  is_exchanging_ = !exchange_.empty();
+  if (is_exchanging_) wait_until_ = std::min(wait_until_, exchange_deadline_);
   return !idle;
 }
 
@@ -170,6 +188,7 @@ void StepWorker::Deliver(Inbox inbox, Round* round) {
       groups_.erase(id);
       awake_groups_.erase(id);
       touched_.erase(id);
+      exchange_.erase(id);
     }
     round->removed.push_back(std::move(removal.done));
   }
@@ -202,12 +221,25 @@ void StepWorker::ProcessTouched(Round* round) {
     group.Process(round);
     if (const auto change = group.TakeLeaderChange()) leader_log_.Add(*change, round->now);
     if (group.HasMore()) touched_.insert(id);
+    if (!group.HasUnconfirmedReads()) exchange_.erase(id);
     if (group.hibernated() || group.failed()) {
       awake_groups_.erase(id);
     } else {
       awake_groups_.insert(id);
     }
   }
+}
+
+void StepWorker::BeginExchange(Round* round) {
+  for (Read& read : std::exchange(waiting_reads_, {})) {
+    Group* const group = Find(read.replica);
+    if (group == nullptr) continue;
+    group->ReadIndex(std::move(read.waiter), round);
+    touched_.insert(read.replica->group());
+    exchange_.insert(read.replica->group());
+  }
+  exchange_deadline_ = round->now + kExchangeWaitMax;
+  ProcessTouched(round);
 }
 
 void StepWorker::SendOut(Round round) {
@@ -249,12 +281,17 @@ void StepWorker::CloseAll(const Status& error) {
     closed_ = true;
     inbox = std::exchange(inbox_, {});
   }
+  for (const std::vector<Read>* reads : {&waiting_reads_, &inbox.reads}) {
+    for (const Read& read : *reads) read.waiter->Complete(error);
+  }
+  waiting_reads_.clear();
   Deliver(std::move(inbox), &round);
   for (const auto& [id, group] : groups_) {
     group->Close(error, &round);
   }
   touched_.clear();
   awake_groups_.clear();
+  exchange_.clear();
   groups_.clear();
   round.batch.RequireSync();
   SendOut(std::move(round));

@@ -24,6 +24,10 @@ namespace vectron::consensus {
 // events to the groups, then emits their combined output as one message batch per peer and one log
 // batch. Groups without events cost nothing.
 //
+// Linearizable reads proceed in exchanges (ADR 68). An exchange requests the read indexes of all
+// waiting reads in one round, so they share one packet per peer. Reads that arrive meanwhile wait
+// for the next exchange, and do not wake the worker.
+//
 // RunRound must be called by one thread at a time. It never blocks on the disk, the network or a
 // state machine. The other methods are thread-safe.
 class StepWorker {
@@ -42,6 +46,8 @@ class StepWorker {
   void Post(std::shared_ptr<Replica> replica, Action action);
   // Like Post, for a message from a peer. Drops the message if the backlog is full.
   void PostMessage(std::shared_ptr<Replica> replica, NodeId from, size_t bytes, Action action);
+  // Passes a read to Group::ReadIndex in the next exchange. Drops it in the same cases as Post.
+  void PostRead(std::shared_ptr<Replica> replica, WaiterPtr<LogIndex> waiter);
   // Drops queued messages from `peer` and notifies the groups that it is unreachable.
   void PostPeerLost(NodeId peer);
   // Notifies the groups that `peer` is reachable again.
@@ -66,6 +72,10 @@ class StepWorker {
     size_t bytes = 0;
     Action action;
   };
+  struct Read {
+    std::shared_ptr<Replica> replica;
+    WaiterPtr<LogIndex> waiter;
+  };
   struct Removal {
     std::shared_ptr<Replica> replica;
     std::function<void()> done;
@@ -76,8 +86,10 @@ class StepWorker {
     std::vector<NodeId> lost_peers;
     std::vector<NodeId> recovered_peers;
     std::vector<Removal> removed;
+    std::vector<Read> reads;
     size_t message_bytes = 0;
 
+    // Ignores `reads`, which may have to wait.
     bool empty() const {
       return added.empty() && items.empty() && lost_peers.empty() && recovered_peers.empty() &&
              removed.empty();
@@ -88,6 +100,7 @@ class StepWorker {
   void Deliver(Inbox inbox, Round* round);
   void TickIfDue(Round* round);
   void ProcessTouched(Round* round);
+  void BeginExchange(Round* round);
   void SendOut(Round round);
   void Write(LogBatch batch, std::vector<Round::Persist> persists);
   Group* Find(const std::shared_ptr<Replica>& replica);
@@ -99,8 +112,11 @@ class StepWorker {
   // Accessed only by the worker's thread.
   std::map<GroupId, std::unique_ptr<Group>> groups_;
   std::set<GroupId> awake_groups_;
-  std::set<GroupId> touched_;  // Groups that need a Process call.
   LeaderLog leader_log_;
+  std::set<GroupId> touched_;        // Groups that need a Process call.
+  std::vector<Read> waiting_reads_;  // For the next exchange. Empty if `exchange_` is.
+  std::set<GroupId> exchange_;       // Groups that the current exchange still waits for.
+  TimePoint exchange_deadline_;
   TimePoint next_tick_;
   TimePoint next_maintenance_;
   int64_t tick_count_ = 0;
@@ -113,6 +129,7 @@ class StepWorker {
   CondVar batch_delay_;  // Used for the batching delay. Posts do not signal it.
   Inbox inbox_ ABSL_GUARDED_BY(mutex_);
   bool wake_requested_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_exchanging_ ABSL_GUARDED_BY(mutex_) = false;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   TimePoint wait_until_ ABSL_GUARDED_BY(mutex_);
   size_t group_count_ ABSL_GUARDED_BY(mutex_) = 0;
