@@ -26,6 +26,7 @@ vectron_library(vectron_gateway
     query/query_plan.cc
     query/vector_lookup.cc
     read_requests.cc
+    replica_selector.cc
     request_metrics.cc
     retry.cc
     routing.cc
@@ -51,6 +52,7 @@ vectron_test(gateway_test
     parts_test.cc
     query/merge_hits_test.cc
     query/query_dispatch_test.cc
+    replica_selector_test.cc
     routing_test.cc
     strict_mode_test.cc
   DEPS vectron_gateway_testing)

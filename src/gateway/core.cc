@@ -9,6 +9,7 @@ Core::Core(GatewayOptions options)
     : options_(std::move(options)),
       metrics_(options_.metrics, options_.clock),
       sessions_(options_.seed),
+      replica_selector_(options_.node, options_.seed + 2),
       random_(options_.seed + 1),
       timers_("gateway-timer", *options_.clock),
       routing_(std::make_shared<RoutingTable>(

@@ -11,6 +11,7 @@
 #include "base/random.h"
 #include "base/timer_queue.h"
 #include "gateway/gateway.h"
+#include "gateway/replica_selector.h"
 #include "gateway/request_metrics.h"
 #include "gateway/routing.h"
 #include "gateway/write_sessions.h"
@@ -55,6 +56,7 @@ class Core {
   WriteSessions& sessions() { return sessions_; }
   TimerQueue& timers() { return timers_; }
   LeaderHints& leaders() { return leaders_; }
+  ReplicaSelector& replica_selector() { return replica_selector_; }
 
   // Returns the request's budget, creating it if necessary.
   const std::shared_ptr<Budget>& BudgetOf(RequestOptions* request) const;
@@ -64,18 +66,13 @@ class Core {
   // Returns the delay before attempt `attempt` (zero-based). It grows exponentially and has jitter,
   // so requests that failed together do not retry together.
   Duration Backoff(uint32_t attempt);
-  // Returns a pseudorandom number for spreading reads over replicas. A plain counter would not
-  // work: with three shards of three replicas, each shard would always pick the same replica.
-  size_t NextReplicaChoice() {
-    return Random(next_read_.fetch_add(1, std::memory_order_relaxed)).Next() >> 1;
-  }
 
  private:
   const GatewayOptions options_;
   RequestMetrics metrics_;
   WriteSessions sessions_;
   LeaderHints leaders_;
-  std::atomic<size_t> next_read_{0};
+  ReplicaSelector replica_selector_;
   Mutex mutex_;
   Random random_ ABSL_GUARDED_BY(mutex_);
   TimerQueue timers_;

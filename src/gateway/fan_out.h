@@ -1,5 +1,6 @@
 #pragma once
 
+#include <absl/container/flat_hash_map.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -46,11 +47,15 @@ struct Part {
   Status cause;  // The last DISK_FULL error or, without one, the last UNAVAILABLE error.
   size_t first_replica = 0;
   NodeId target;                 // The node of the current attempt.
+  TimePoint sent;                // When the current attempt began, if it is timed.
   std::optional<NodeId> leader;  // The leader hint from the last error.
   FanOut<Op>* owner = nullptr;
 
   cluster::ShardRoute Route() const { return {shard->id, shard->epoch.version, stamp}; }
 };
+
+// The node that served each replicated shard.
+using ReadSources = absl::flat_hash_map<ShardId, NodeId>;
 
 // Base class of the operations that FanOut executes.
 struct OperationBase {
@@ -58,6 +63,9 @@ struct OperationBase {
   RequestOptions options;  // Always has a deadline.
   // The read only confirms the metadata, so one shard that admits it suffices, as for a write.
   bool is_probe = false;
+  // For a fetch phase: where the first phase ran. Those replicas are tried first, because they have
+  // already applied what it saw and need no second read index.
+  ReadSources sources = {};
 
   // The bytes needed to split the request, those that are copied for each shard, and those copied
   // additionally for each shard on another node. Operations for which these can be large define
@@ -202,6 +210,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
                  const ShardPointers& shards, std::vector<PartType>* parts) {
     auto pieces = op_.Split(std::move(input), shards);
     parts->reserve(pieces.size());
+    std::optional<uint64_t> ranking;
     for (auto& [shard, piece] : pieces) {
       PartType& part = parts->emplace_back();
       part.collection = collection;
@@ -209,18 +218,29 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       part.input = std::move(piece);
       part.owner = this;
       part.stamp = stamp_;
-      if (!Op::kIsWrite && shard->replicas.size() > 1) part.first_replica = PickReadReplica(*shard);
+      if (Op::kIsWrite || shard->replicas.size() <= 1) continue;
+      if (!ranking.has_value()) ranking = core_.replica_selector().NewRanking();
+      part.first_replica = PickReadReplica(*shard, *ranking);
     }
   }
 
-  // Picks a random replica, preferring those that are not still joining.
-  size_t PickReadReplica(const cluster::ShardInfo& shard) {
-    const size_t count = shard.replicas.size();
-    const size_t any = core_.NextReplicaChoice() % count;
-    for (size_t i = any; i < any + count; ++i) {
-      if (shard.replicas[i % count].state != cluster::ReplicaState::kJoining) return i;
+  size_t PickReadReplica(const cluster::ShardInfo& shard, uint64_t ranking) {
+    if (const auto source = op_.sources.find(shard.id); source != op_.sources.end()) {
+      for (size_t i = 0; i < shard.replicas.size(); ++i) {
+        if (shard.replicas[i].node == source->second) return i;
+      }
     }
-    return any;
+    return core_.replica_selector().Choose(shard.replicas, ranking, core_.clock().Now());
+  }
+
+  // Whether the part's latency tells the ReplicaSelector how busy its node is. A fetch phase is
+  // much cheaper than the reads that the selector routes.
+  bool IsTimed(const PartType& part) const {
+    return !Op::kIsWrite && part.shard->replicas.size() > 1 && op_.sources.empty();
+  }
+
+  void RecordLatency(const PartType& part) {
+    if (IsTimed(part)) core_.replica_selector().Record(part.target, part.sent, core_.clock().Now());
   }
 
   void SendAll(std::vector<PartType>* parts) {
@@ -242,9 +262,11 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       return OnResponse(part, MakeError(Reason::kUnavailable,
                                         fmt::format("unknown node {}", part->target.value())));
     }
+    if (IsTimed(*part)) part->sent = core_.clock().Now();
     op_.Send(*worker, *part, part_deadline_,
              [shared_part = std::shared_ptr<PartType>(this->shared_from_this(), part)](
                  StatusOr<Response> response) {
+               shared_part->owner->RecordLatency(*shared_part);
                shared_part->owner->OnResponse(shared_part.get(), std::move(response));
              });
   }

@@ -323,11 +323,13 @@ TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
   }
 }
 
-// With three replicas, the fetch can go to a different replica than the search.
+// Three replicas and a gateway that has none of them, so that its reads go to all three.
 class GatewayReplicasTest : public GatewayFixture {
  protected:
   void SetUp() override {
-    GatewayFixture::SetUp();
+    GatewayOptions options = cluster_.OptionsFor(SystemClock());
+    options.node = NodeId(4);
+    gateway_ = MakeGateway(std::move(options));
     CollectionConfig config = Config(2);
     config.replication_factor = 3;
     info_ = Create(config);
@@ -354,9 +356,26 @@ class GatewayReplicasTest : public GatewayFixture {
   cluster::CollectionInfo info_;
 };
 
+TEST_F(GatewayReplicasTest, FetchUsesTheReplicaThatWasRead) {
+  const size_t shard = ShardOfZero() == info_.shards[0].id ? 0 : 1;
+  for (int i = 0; i < 20; ++i) {
+    const size_t before = cluster_.Reads().size();
+    ASSERT_TRUE(i % 2 == 0 ? Search({{.vector = {0, 1}, .k = 1}}, {.payload = true}).ok()
+                           : Scroll({.limit = 1}, {.payload = true}).ok());
+    const auto reads = cluster_.Reads();
+    ASSERT_THAT(reads, SizeIs(before + 3));
+    EXPECT_EQ(reads.back().first, reads[before + shard].first);
+    EXPECT_EQ(reads.back().second.consistency, Consistency::kSession);
+  }
+}
+
 TEST_F(GatewayReplicasTest, FetchIsAtLeastAsFreshAsSearch) {
   ASSERT_TRUE(Write(UpsertPoints{{MakePoint(0, {0.25f, 1})}})->status.ok());
   ApplyDuringNextRead(UpsertPoints{{MakePoint(0, {0.5f, 1})}});
+  // The searched replica then fails, so the fetch goes to one that lacks the write.
+  const ShardId shard = ShardOfZero();
+  cluster_.AfterRead(shard,
+                     [&] { cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "gone")}); });
   const auto found = Search({{.vector = {0, 1}, .k = 1}}, {.vectors = true});
   ASSERT_TRUE(found.ok()) << found.status();
   ASSERT_THAT(found->results[0], SizeIs(1));

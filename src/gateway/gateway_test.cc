@@ -462,10 +462,25 @@ TEST_F(GatewayTest, WritesGoToLeaderAndReadsAreSpread) {
   EXPECT_THAT(cluster_.Writes(), SizeIs(2));  // One NOT_LEADER with a hint, then the retry.
   ASSERT_TRUE(Write(Line(1, 1))->status.ok());
   EXPECT_THAT(cluster_.Writes(), SizeIs(3));  // The leader is now cached.
+  GatewayOptions options = cluster_.OptionsFor(SystemClock());
+  options.node = NodeId(4);  // It has no replica.
+  gateway_ = MakeGateway(std::move(options));
   std::set<NodeId> readers;
-  for (int i = 0; i < 20; ++i) ASSERT_TRUE(Search({{.vector = {1, 1}}}).ok());
+  for (int i = 0; i < 60; ++i) ASSERT_TRUE(Search({{.vector = {1, 1}}}).ok());
   for (const auto& [node, read] : cluster_.Reads()) readers.insert(node);
   EXPECT_THAT(readers, SizeIs(3));
+}
+
+TEST_F(GatewayTest, ReadsPreferTheLocalReplicaAndFailOver) {
+  CollectionConfig config = Config(4);
+  config.replication_factor = 3;
+  const cluster::CollectionInfo info = Create(config);
+  cluster_.Inject(info.shards.back().id, {MakeError(Reason::kUnavailable, "catching up")});
+  ASSERT_TRUE(Search({{.vector = {1, 1}}}).ok());
+  const auto reads = cluster_.Reads();
+  ASSERT_THAT(reads, SizeIs(5));
+  for (size_t i = 0; i < 4; ++i) EXPECT_EQ(reads[i].first, gateway_->node());
+  EXPECT_NE(reads[4].first, gateway_->node());
 }
 
 TEST_F(GatewayTest, ReportsMetrics) {

@@ -37,13 +37,23 @@ struct FetchTarget {
   std::string collection;
   CollectionId id;
   std::vector<PointId> ids;
+  ReadSources sources;
 };
+
+template <typename Op>
+ReadSources SourcesOf(const std::vector<Part<Op>*>& parts) {
+  ReadSources sources;
+  for (const Part<Op>* part : parts) {
+    if (part->shard->replicas.size() > 1) sources.emplace(part->shard->id, part->target);
+  }
+  return sources;
+}
 
 void Fetch(Core& core, FetchTarget found, const Select& select, RequestOptions options,
            Callback<RecordsReport> done) {
   GetOperation get(std::move(found.collection), std::move(found.ids), select, std::move(options),
                    std::move(done));
-  get.MarkAsFetchPhase(found.id);
+  get.MarkAsFetchPhase(found.id, std::move(found.sources));
   RunOperation(&core, std::move(get));
 }
 
@@ -301,7 +311,9 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
   report.token = TokenOf(parts);
   const Status merged = MergeWithin(options, [&] { Merge(parts, &report); });
   if (!merged.ok()) return reply_(merged);
-  if (fetch_top_hits_) return FetchTopHits(core, succeeded->collection->id, std::move(report));
+  if (fetch_top_hits_) {
+    return FetchTopHits(core, succeeded->collection->id, SourcesOf(parts), std::move(report));
+  }
   // Each shard has checked only its own results against the limit.
   const Status size_status =
       parts.size() > 1 ? CheckResponseSize(report.results, core.limits()) : OkStatus();
@@ -344,7 +356,8 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
   }
 }
 
-void SearchOperation::FetchTopHits(Core& core, CollectionId id, SearchReport report) {
+void SearchOperation::FetchTopHits(Core& core, CollectionId id, ReadSources found_on,
+                                   SearchReport report) {
   std::vector<PointId> ids;
   for (const auto& result : report.results) {
     for (const ScoredRecord& hit : result) ids.push_back(hit.record.id);
@@ -359,7 +372,7 @@ void SearchOperation::FetchTopHits(Core& core, CollectionId id, SearchReport rep
     const TimePoint now = core.clock().Now();
     second.deadline = now + (options.deadline - now) / 2;
   }
-  FetchTarget found{collection, id, std::move(ids)};
+  FetchTarget found{collection, id, std::move(ids), std::move(found_on)};
   const Select select = select_;
   Fetch(core, std::move(found), select, std::move(second),
         [&core, report = std::move(report),
@@ -506,8 +519,7 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
     const auto& explanation = pages.emplace_back(&part->outcome->page)->explanation;
     if (explanation.has_value()) report.explanations.push_back({0, part->shard->id, *explanation});
   }
-  if (IsOrdered(query_))
-    return FinishOrdered(core, parts[0]->collection->id, pages, std::move(report));
+  if (IsOrdered(query_)) return FinishOrdered(core, parts, pages, std::move(report));
   ScrollPage page;
   const Status merged = MergeWithin(options, [&] {
     page = pages.size() == 1 ? std::move(*pages[0]) : MergePages(pages, query_.limit);
@@ -523,13 +535,13 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   std::vector<PointId> ids;
   ids.reserve(page.records.size());
   for (Record& record : page.records) ids.push_back(std::move(record.id));
-  FetchTarget found{collection, parts[0]->collection->id, std::move(ids)};
+  FetchTarget found{collection, parts[0]->collection->id, std::move(ids), SourcesOf(parts)};
   FetchPage(core,
             std::make_shared<PageFetch>(PageFetch{std::move(found), query_, select_, options,
                                                   attempt_, std::move(report), std::move(reply_)}));
 }
 
-void ScrollOperation::FinishOrdered(Core& core, CollectionId id,
+void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOperation>*>& parts,
                                     const std::vector<ScrollPage*>& pages, RecordsReport report) {
   const bool is_descending = query_.order_by.has_value() && query_.order_by->is_descending;
   const Status merged = MergeWithin(
@@ -549,7 +561,8 @@ void ScrollOperation::FinishOrdered(Core& core, CollectionId id,
   }
   std::vector<PointId> ids;
   for (const Record& record : report.records) ids.push_back(record.id);
-  FetchTarget found{collection, id, DeduplicateIds(std::move(ids))};
+  FetchTarget found{collection, parts[0]->collection->id, DeduplicateIds(std::move(ids)),
+                    SourcesOf(parts)};
   FetchPage(core,
             std::make_shared<PageFetch>(PageFetch{std::move(found), query_, select_, options,
                                                   attempt_, std::move(report), std::move(reply_)}));

@@ -83,7 +83,7 @@ class SearchOperation : public OperationBase {
 
  private:
   void Merge(const std::vector<Part<SearchOperation>*>& parts, SearchReport* report) const;
-  void FetchTopHits(Core& core, CollectionId id, SearchReport report);
+  void FetchTopHits(Core& core, CollectionId id, ReadSources found_on, SearchReport report);
   void OnFetched(Core& core, SearchReport report, StatusOr<RecordsReport> fetched);
   void RestartSearch(Core& core);
   void RestartSearchAfterBackoff(Core& core);
@@ -109,7 +109,10 @@ class GetOperation : public OperationBase {
   // Marks this as the fetch phase of a search or scroll on collection `found_in`, whose ids are
   // already valid and charged. It fails with UNAVAILABLE if the name now refers to another
   // collection.
-  void MarkAsFetchPhase(CollectionId found_in) { source_collection_ = found_in; }
+  void MarkAsFetchPhase(CollectionId found_in, ReadSources found_on) {
+    source_collection_ = found_in;
+    sources = std::move(found_on);
+  }
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core&, const CollectionView&) {}
@@ -156,8 +159,8 @@ class ScrollOperation : public OperationBase {
 
  private:
   // Finishes a scroll that is not in id order.
-  void FinishOrdered(Core& core, CollectionId id, const std::vector<ScrollPage*>& pages,
-                     RecordsReport report);
+  void FinishOrdered(Core& core, const std::vector<Part<ScrollOperation>*>& parts,
+                     const std::vector<ScrollPage*>& pages, RecordsReport report);
 
   ScrollQuery query_;
   ScrollQuery sent_query_;  // With the current attempt's index options.

@@ -69,18 +69,20 @@ def test_foreign_node_at_a_member_address_receives_no_data(cluster, make_collect
 def test_searches_are_balanced_when_shard_count_equals_replica_count(cluster, make_collection):
     make_collection(cluster.nodes[0], shards=3)
     cluster.wait_healthy()
-    for _ in range(60):
-        status, response = cluster.nodes[0].http(
+    workers = list(cluster.nodes)
+    gateway = cluster.add(args=["--roles", "gateway"])  # A worker would prefer its own replicas.
+    for _ in range(150):
+        status, response = gateway.http(
             "POST", f"/collections/{workload.COLLECTION}/points/query", {"query": [1, 2, 3, 4]}
         )
         assert status == 200, response
-    for node in cluster.nodes:
+    for node in workers:
         counts = re.findall(
             r'^vectron_worker_requests_total{.*"search".*} (\d+)$',
             node.http("GET", "/metrics")[1],
             re.MULTILINE,
         )
-        assert sum(map(int, counts)) >= 30, node.name
+        assert sum(map(int, counts)) >= 75, node.name
 
 
 def test_node_of_another_cluster_cannot_join(make_cluster, tmp_path):

@@ -1,0 +1,61 @@
+#pragma once
+
+#include <absl/container/flat_hash_map.h>
+
+#include <chrono>
+#include <cstddef>
+#include <cstdint>
+#include <vector>
+
+#include "base/clock.h"
+#include "base/ids.h"
+#include "base/mutex.h"
+#include "base/random.h"
+#include "cluster/placement_api.h"
+
+namespace vectron::gateway {
+
+// Chooses the replica that a read tries first (ADR 68).
+//
+// A call to another node costs about as much CPU time as a small search, so a read prefers the
+// local replica. For shards without one, each request ranks the nodes at random and prefers the
+// first, so that its calls share packets and read index exchanges.
+//
+// While reads on the preferred node are slow, they are spread over all replicas instead. They leave
+// the local node only for nodes that respond much faster: if all nodes are equally busy, remote
+// calls would only add to the load.
+//
+// Thread-safe.
+class ReplicaSelector {
+ public:
+  // A node whose average read takes this long counts as busy.
+  static constexpr Duration kBusyLatency = std::chrono::milliseconds(10);
+  // A node without a read for this long is tried again, whatever its average was.
+  static constexpr Duration kProbeInterval = std::chrono::milliseconds(250);
+
+  ReplicaSelector(NodeId self, uint64_t seed) : self_(self), random_(seed) {}
+
+  // Returns a ranking of the nodes, to be used for all shards of one request.
+  uint64_t NewRanking();
+  // Returns an index into `replicas`, which must not be empty. Avoids joining replicas.
+  size_t Choose(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking,
+                TimePoint now);
+  // Records a read on `node`, whether it succeeded or not.
+  void Record(NodeId node, TimePoint sent, TimePoint now);
+
+ private:
+  struct NodeLoad {
+    Duration latency{0};  // Exponentially weighted moving average.
+    TimePoint probe_due;
+    bool is_probing = false;  // The next sample replaces the average.
+  };
+
+  size_t Preferred(const std::vector<cluster::ShardReplica>& replicas, uint64_t ranking) const;
+
+  const NodeId self_;
+  Mutex mutex_;
+  Random random_ ABSL_GUARDED_BY(mutex_);
+  absl::flat_hash_map<NodeId, NodeLoad> loads_ ABSL_GUARDED_BY(mutex_);
+};
+
+}  // namespace vectron::gateway
