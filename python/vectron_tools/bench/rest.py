@@ -1,14 +1,23 @@
 """A REST client for benchmarks."""
 
 import concurrent.futures
+import contextlib
 import http.client
 import json
+import selectors
+import socket
 import time
 
 from vectron_tools.bench.reporting import BenchFailed
 
 # The kernel accounts a thread's CPU time when it sleeps, which is shortly after it has responded.
 SETTLE_SECONDS = 0.0003
+TIMEOUT_SECONDS = 600
+
+
+def cpu_clock(server):
+    """Returns the id of the server's CPU-time clock, encoded as clock_getcpuclockid() does."""
+    return (~server.pid << 3) | 2
 
 
 class Connection:
@@ -18,9 +27,10 @@ class Connection:
     """
 
     def __init__(self, server):
-        self._http = http.client.HTTPConnection(server.host, server.http_port, timeout=600)
-        # The server's CPU-time clock id, encoded as clock_getcpuclockid() does.
-        self._clock = (~server.pid << 3) | 2
+        self._http = http.client.HTTPConnection(
+            server.host, server.http_port, timeout=TIMEOUT_SECONDS
+        )
+        self._clock = cpu_clock(server)
 
     def call(self, method, path, body=None):
         """Sends a request and returns the decoded response body."""
@@ -49,6 +59,68 @@ class Connection:
 
 def encode(body):
     return json.dumps(body, separators=(",", ":")).encode()
+
+
+def request(method, path, body):
+    """Returns the bytes of an HTTP request, for send_all."""
+    data = encode(body)
+    head = (
+        f"{method} {path} HTTP/1.1\r\nHost: localhost\r\n"
+        f"Content-Type: application/json\r\nContent-Length: {len(data)}\r\n\r\n"
+    )
+    return head.encode() + data
+
+
+def send_all(server, requests, clients):
+    """Sends encoded requests in a closed loop over `clients` connections, and returns their count.
+
+    Uses one thread and does not decode the responses, to leave the cores to the server. Raises
+    BenchFailed unless every status is 200.
+    """
+    requests = iter(requests)
+    count = 0
+    with contextlib.ExitStack() as stack:
+        selector = stack.enter_context(selectors.DefaultSelector())
+
+        def send_next(connection):
+            data = next(requests, None)
+            if data is None:
+                selector.unregister(connection)
+            else:
+                connection.sendall(data)
+
+        for _ in range(clients):
+            connection = socket.create_connection((server.host, server.http_port))
+            stack.enter_context(connection).setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            selector.register(connection, selectors.EVENT_READ, bytearray())
+            send_next(connection)
+        while selector.get_map():
+            events = selector.select(TIMEOUT_SECONDS)
+            if not events:
+                raise BenchFailed(f"no response within {TIMEOUT_SECONDS} s")
+            for key, _ in events:
+                if _receive(key.fileobj, key.data):
+                    count += 1
+                    send_next(key.fileobj)
+    return count
+
+
+def _receive(connection, buffer):
+    """Reads into `buffer`. Clears it and returns True once it holds a whole response."""
+    chunk = connection.recv(1 << 16)
+    if not chunk:
+        raise BenchFailed("the server closed a connection")
+    buffer += chunk
+    end = buffer.find(b"\r\n\r\n")
+    if end < 0:
+        return False
+    length = int(buffer[:end].lower().partition(b"content-length:")[2].split()[0])
+    if len(buffer) < end + 4 + length:
+        return False
+    if not buffer.startswith(b"HTTP/1.1 200"):
+        raise BenchFailed(buffer[:800].decode(errors="replace"))
+    buffer.clear()
+    return True
 
 
 def store_points(server, collection, count, batch, point):

@@ -1,0 +1,227 @@
+"""The cost of replication, behind bench/replication.sh; see bench/README.md."""
+
+import argparse
+import contextlib
+import itertools
+import pathlib
+import re
+import statistics
+import time
+from typing import NamedTuple
+
+from vectron_tools import BUILD_DIR, local_cluster
+from vectron_tools.bench import rest, texts
+from vectron_tools.bench.reporting import BenchFailed, report, say
+
+COLLECTION = "/collections/bench"
+REPLICAS_MAX = 3
+UPLOAD_BATCH = 500
+UPSERT_COUNT = 1000  # Distinct upsert requests. They are sent repeatedly.
+SEARCH = "linearizable search, payloads"
+UPSERT = "single upsert"
+# Goal for the CPU time of SEARCH on three nodes, relative to one node with as many shards.
+REPLICATED_RATIO_MAX = 1.3
+# A node that uses less of a core than this has finished indexing.
+IDLE_CORES = 0.05
+IDLE_TIMEOUT_SECONDS = 600
+
+FULL = {"layouts": "1x1,1x3,1x16,3x1,3x3,3x16,5x5,7x7", "rows": None, "rounds": 5, "seconds": 2}
+QUICK = {"layouts": "1x3,1x16,3x3,3x16,5x5,7x7", "rows": 6_000, "rounds": 2, "seconds": 0.4}
+
+
+class Layout(NamedTuple):
+    """The size of a cluster and of its collection."""
+
+    nodes: int
+    shards: int
+
+    def __str__(self):
+        return f"{self.nodes}x{self.shards}"
+
+
+def cpu_seconds(cluster):
+    return sum(time.clock_gettime(rest.cpu_clock(node)) for node in cluster.nodes)
+
+
+def wait_idle(cluster):
+    """Waits for background work. A green collection may still have followers that are indexing."""
+    interval = 0.2
+    deadline = time.monotonic() + IDLE_TIMEOUT_SECONDS
+    while time.monotonic() < deadline:
+        before = cpu_seconds(cluster)
+        time.sleep(interval)
+        if cpu_seconds(cluster) - before < IDLE_CORES * interval * len(cluster.nodes):
+            return
+    raise BenchFailed(f"the cluster is still busy after {IDLE_TIMEOUT_SECONDS} s")
+
+
+class Bench:
+    """One run of the benchmark. All requests are encoded in advance."""
+
+    def __init__(self, arguments, directory):
+        self.arguments = arguments
+        self.directory = directory
+        self.data = texts.Texts(arguments.texts)
+        self.rows = min(arguments.rows or self.data.base.count, self.data.base.count)
+        self.uploads = [
+            self.upsert(range(first, min(first + UPLOAD_BATCH, self.rows)))
+            for first in range(0, self.rows, UPLOAD_BATCH)
+        ]
+        # Upserts come last, because they change the index.
+        self.workloads = {
+            SEARCH: self.searches("linearizable", with_payload=True),
+            "linearizable search, ids only": self.searches("linearizable", with_payload=False),
+            "eventual search, payloads": self.searches("eventual", with_payload=True),
+            "eventual search, ids only": self.searches("eventual", with_payload=False),
+            UPSERT: [self.upsert([row]) for row in range(min(UPSERT_COUNT, self.rows))],
+        }
+
+    def upsert(self, rows):
+        points = [
+            {"id": row, "vector": self.data.base.row(row), "payload": self.data.payloads[row]}
+            for row in rows
+        ]
+        return rest.request("PUT", f"{COLLECTION}/points?wait=true", {"points": points})
+
+    def searches(self, consistency, with_payload):
+        path = f"{COLLECTION}/points/query?consistency={consistency}"
+        body = {"limit": 10, "with_payload": with_payload, "params": {"hnsw_ef": self.arguments.ef}}
+        return [
+            rest.request("POST", path, body | {"query": [round(x, 6) for x in query["vector"]]})
+            for query in self.data.queries
+        ]
+
+    def run(self):
+        return {
+            "binaries": [str(binary) for binary in self.arguments.binary],
+            "rows": self.rows,
+            "ef": self.arguments.ef,
+            "clients": self.arguments.clients,
+            "layouts": {str(layout): self.run_layout(layout) for layout in self.arguments.layouts},
+        }
+
+    def run_layout(self, layout):
+        """Returns the rounds of each workload, as one list per binary."""
+        with contextlib.ExitStack() as stack:
+            clusters = []
+            for number, binary in enumerate(self.arguments.binary):
+                say(f"{layout}: loading {self.rows:,} points with {binary}")
+                directory = self.directory / f"{layout}-{number}"
+                cluster = local_cluster.temporary(binary, directory, say, layout.nodes)
+                clusters.append(stack.enter_context(cluster))
+                self.fill(clusters[-1], layout)
+            result = {}
+            for name, requests in self.workloads.items():
+                result[name] = [[] for _ in clusters]
+                for number in range(self.arguments.rounds):
+                    sides = list(zip(clusters, result[name]))
+                    for cluster, rounds in sides[:: -1 if number % 2 else 1]:
+                        rounds.append(self.measure(cluster, requests, settle=name == UPSERT))
+            return result
+
+    def fill(self, cluster, layout):
+        replicas = min(layout.nodes, REPLICAS_MAX)
+        settings = {
+            "vectors": {"size": self.data.base.dimension, "distance": "Cosine"},
+            "shard_number": layout.shards,
+            "replication_factor": replicas,
+        }
+        rest.Connection(cluster.nodes[0]).call("PUT", COLLECTION, settings)
+        cluster.wait_healthy(replicas)
+        rest.send_all(cluster.nodes[0], self.uploads, clients=2)
+        rest.Connection(cluster.nodes[0]).wait_green(COLLECTION)
+        wait_idle(cluster)
+        rest.send_all(cluster.nodes[0], self.workloads[SEARCH][:300], self.arguments.clients)
+
+    def measure(self, cluster, requests, settle):
+        """Runs one round. With `settle`, includes the background work that the requests cause."""
+        cpu = cpu_seconds(cluster)
+        begin = time.monotonic()
+        end = begin + self.arguments.seconds
+        timed = itertools.takewhile(lambda _: time.monotonic() < end, itertools.cycle(requests))
+        count = rest.send_all(cluster.nodes[0], timed, self.arguments.clients)
+        seconds = time.monotonic() - begin
+        if settle:
+            wait_idle(cluster)
+        return {"cpu_us": 1e6 * (cpu_seconds(cluster) - cpu) / count, "per_second": count / seconds}
+
+
+def table_rows(result):
+    """Returns the table rows; see reporting.report."""
+
+    def medians(layout, name, key):
+        sides = result["layouts"][str(layout)][name]
+        return [statistics.median(each[key] for each in rounds) for rounds in sides]
+
+    rows = []
+    for layout, workloads in result["layouts"].items():
+        for name in workloads:
+            costs = medians(layout, name, "cpu_us")
+            rates = medians(layout, name, "per_second")
+            cells = [f"{cost:6,.0f} µs {rate:7,.0f}/s" for cost, rate in zip(costs, rates)]
+            if len(costs) == 2:
+                cells.append(f"CPU x{costs[1] / costs[0]:.2f}")
+            rows.append((f"{layout}: {name}", " | ".join(cells), "", None))
+    for layout in map(parse_layout, result["layouts"]):
+        alone = Layout(1, layout.shards)
+        if layout.nodes != 3 or str(alone) not in result["layouts"]:
+            continue
+        pairs = zip(medians(layout, SEARCH, "cpu_us"), medians(alone, SEARCH, "cpu_us"))
+        ratios = [replicated / single for replicated, single in pairs]
+        rows.append(
+            (
+                f"{layout} / {alone}: {SEARCH}",
+                " | ".join(f"{ratio:.2f}" for ratio in ratios),
+                str(REPLICATED_RATIO_MAX),
+                ratios[-1] <= REPLICATED_RATIO_MAX,
+            )
+        )
+    return rows
+
+
+def parse_layout(text):
+    match = re.fullmatch(r"([1-9]\d*)x([1-9]\d*)", text)
+    if not match:
+        raise argparse.ArgumentTypeError(f"'{text}' is not NODESxSHARDS, such as 3x16")
+    return Layout(int(match[1]), int(match[2]))
+
+
+def parse_arguments():
+    parser = argparse.ArgumentParser(
+        prog="bench/replication.sh",
+        description="Measure server CPU time per search and per write for several cluster sizes.",
+    )
+    parser.add_argument("texts", type=pathlib.Path, help="a data set as for bench/queries.sh")
+    parser.add_argument("--binary", action="append", help="give it twice to compare two builds")
+    parser.add_argument(
+        "--layouts",
+        type=lambda text: [parse_layout(each) for each in text.split(",")],
+        help=f"NODESxSHARDS,... (default: {FULL['layouts']})",
+    )
+    parser.add_argument("--rows", type=int, help="points to load (default: all)")
+    parser.add_argument("--rounds", type=int, help="rounds per workload")
+    parser.add_argument("--seconds", type=float, help="duration of a round")
+    parser.add_argument("--clients", type=int, default=8, help="connections to the first node")
+    parser.add_argument("--ef", type=int, default=24, help="hnsw_ef of the searches")
+    parser.add_argument("--quick", action="store_true", help="fewer points and shorter rounds")
+    parser.add_argument(
+        "--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "replication.json"
+    )
+    parser.set_defaults(**(QUICK if parser.parse_args().quick else FULL))
+    arguments = parser.parse_args()
+    arguments.binary = arguments.binary or [BUILD_DIR / "release" / "vectron"]
+    return arguments
+
+
+def main():
+    arguments = parse_arguments()
+    report(
+        "replication",
+        arguments.out,
+        lambda directory: Bench(arguments, directory).run(),
+        table_rows,
+    )
+
+
+if __name__ == "__main__":
+    main()
