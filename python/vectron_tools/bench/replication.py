@@ -117,6 +117,7 @@ class Bench:
                     sides = list(zip(clusters, result[name]))
                     for cluster, rounds in sides[:: -1 if number % 2 else 1]:
                         rounds.append(self.measure(cluster, requests, settle=name == UPSERT))
+                say(f"{layout}: {name}: {describe(result[name])}")
             return result
 
     def fill(self, cluster, layout):
@@ -146,27 +147,35 @@ class Bench:
         return {"cpu_us": 1e6 * (cpu_seconds(cluster) - cpu) / count, "per_second": count / seconds}
 
 
+def medians(sides, key):
+    """Returns the median over the rounds of a workload, for each binary."""
+    return [statistics.median(each[key] for each in rounds) for rounds in sides]
+
+
+def describe(sides):
+    costs, rates = medians(sides, "cpu_us"), medians(sides, "per_second")
+    cells = [f"{cost:6,.0f} µs {rate:7,.0f}/s" for cost, rate in zip(costs, rates)]
+    if len(costs) == 2:
+        cells.append(f"CPU x{costs[1] / costs[0]:.2f}")
+    return " | ".join(cells)
+
+
 def table_rows(result):
     """Returns the table rows; see reporting.report."""
 
-    def medians(layout, name, key):
-        sides = result["layouts"][str(layout)][name]
-        return [statistics.median(each[key] for each in rounds) for rounds in sides]
+    def search_costs(layout):
+        return medians(result["layouts"][str(layout)][SEARCH], "cpu_us")
 
-    rows = []
-    for layout, workloads in result["layouts"].items():
-        for name in workloads:
-            costs = medians(layout, name, "cpu_us")
-            rates = medians(layout, name, "per_second")
-            cells = [f"{cost:6,.0f} µs {rate:7,.0f}/s" for cost, rate in zip(costs, rates)]
-            if len(costs) == 2:
-                cells.append(f"CPU x{costs[1] / costs[0]:.2f}")
-            rows.append((f"{layout}: {name}", " | ".join(cells), "", None))
+    rows = [
+        (f"{layout}: {name}", describe(sides), "", None)
+        for layout, workloads in result["layouts"].items()
+        for name, sides in workloads.items()
+    ]
     for layout in map(parse_layout, result["layouts"]):
         alone = Layout(1, layout.shards)
         if layout.nodes != 3 or str(alone) not in result["layouts"]:
             continue
-        pairs = zip(medians(layout, SEARCH, "cpu_us"), medians(alone, SEARCH, "cpu_us"))
+        pairs = zip(search_costs(layout), search_costs(alone))
         ratios = [replicated / single for replicated, single in pairs]
         rows.append(
             (
