@@ -24,7 +24,7 @@ if(HNSWLIB_INCLUDE_DIR)
   add_library(bench_contender STATIC contender.cc)
   target_link_libraries(bench_contender PUBLIC bench_hnswlib)
 
-  add_executable(index_bench index_bench.cc index_report.cc on_disk.cc)
+  add_executable(index_bench index_bench.cc index_report.cc)
   target_link_libraries(index_bench PRIVATE bench_contender CLI11::CLI11)
 
   # Search during concurrent index updates.

@@ -22,7 +22,6 @@
 #include "index/kernels/kernels.h"
 #include "index/testing/synthetic_datasets.h"
 #include "index_report.h"
-#include "on_disk.h"
 
 namespace vectron::bench {
 namespace {
@@ -42,7 +41,6 @@ struct Arguments {
   std::string quantization = "sq8";
   std::string json;
   std::string checkpoint;
-  std::string disk_dir;
   int rounds = 3;
   int search_threads = 2;
   BuildOptions build;
@@ -273,11 +271,6 @@ StatusOr<IndexReport> Measure(const Arguments& arguments, const Source& source) 
   MeasureRecall(data, &report.contenders);
   if (arguments.search_threads > 1) MeasureThreadScaling(arguments, data, &report.contenders);
   PrintTables(report);
-  if (!arguments.disk_dir.empty()) {
-    VECTRON_ASSIGN_OR_RETURN(const std::vector<DiskTimes> times,
-                             MeasureOnDisk(data, *vectron_index, arguments.disk_dir));
-    PrintDiskTimes(times);
-  }
   std::fflush(stdout);
   return report;
 }
@@ -333,10 +326,6 @@ int main(int argc, char** argv) {
   app.add_option("--json", arguments.json, "write the results to this JSON file");
   app.add_option("--checkpoint", arguments.checkpoint,
                  "time writing a Vectron checkpoint to this file and loading it");
-  app.add_option(
-         "--on-disk", arguments.disk_dir,
-         "compare Vectron's in-memory vectors with on-disk vectors stored in this directory")
-      ->check(CLI::ExistingDirectory);
   app.add_option("--limit", arguments.base_limit, "use only the first N vectors of each file")
       ->check(CLI::PositiveNumber);
   app.add_option("--query-limit", arguments.query_limit, "use only the first N queries")

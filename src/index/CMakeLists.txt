@@ -7,6 +7,7 @@ vectron_library(vectron_index
     checkpoint/spanning_tree_restorer.cc
     quantization_noise.cc
     code_store.cc
+    external_vectors.cc
     filter/filter_planner.cc
     filter/filtered_graph_search.cc
     filter/plan_costs.cc
@@ -19,10 +20,10 @@ vectron_library(vectron_index
     graph/neighbor_selector.cc
     graph/graph_search.cc
     hnsw_index.cc
+    index_core.cc
     kernels/kernels.cc
     kernels/kernels_scalar.cc
     memory/epoch.cc
-    memory/file_slab.cc
     memory/slab.cc
     memory/slab_array.cc
     multi/multi_checkpoint.cc

@@ -34,6 +34,9 @@ class CodeStore {
 
   // Returns nullptr until the quantizer has been trained.
   const CodeSet* current() const { return current_.load(std::memory_order_acquire); }
+  // Like current(), but needs no guard. The codes of the vectors put so far stay valid until their
+  // slots are freed, even if the quantizer is retrained.
+  std::shared_ptr<const CodeSet> Pin() const;
 
   [[nodiscard]] bool Reserve(uint64_t slots);
 
@@ -51,11 +54,13 @@ class CodeStore {
   // 1. Restore installs the saved quantizer. It returns false if out of memory.
   // 2. Any number of threads restore the codes (a no-op without a quantizer). RestoreCode encodes a
   //    vector and returns its number of out-of-range components. RestoreExact copies byte values
-  //    directly, or returns false if the quantizer is not integral.
+  //    directly, or returns false if the quantizer is not integral. RestoreSaved copies a code
+  //    that a checkpoint holds, and requires a quantizer.
   // 3. FinishRestore records the totals.
   [[nodiscard]] bool Restore(Sq8Quantizer quantizer, uint64_t sample_count, uint64_t slots);
   size_t RestoreCode(Slot slot, const float* vector);
   bool RestoreExact(Slot slot, const uint8_t* values);
+  void RestoreSaved(Slot slot, const uint8_t* saved);
   void FinishRestore(uint64_t encoded_count, uint64_t out_of_range_count);
 
   // Trains the quantizer if necessary. If another thread is already training, returns immediately

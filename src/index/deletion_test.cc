@@ -2,11 +2,9 @@
 // reclaimed.
 
 #include <gtest/gtest.h>
-#include <sys/mman.h>
 
 #include <vector>
 
-#include "base/testing/temp_dir.h"
 #include "index/free_slots.h"
 #include "index/hnsw_index.h"
 #include "index/testing/fixtures.h"
@@ -101,11 +99,8 @@ TEST(Deletion, ReleasesMemoryAfterPeak) {
   EXPECT_GE(RecallAt10(*index, ClusteredVectors(50, 8, 2, 1), 200), 0.97);
 }
 
-TEST(Deletion, DeletionFreesDiskSpaceAndReusesSlots) {
-  if (madvise(nullptr, 0, MADV_POPULATE_WRITE) != 0) GTEST_SKIP() << "needs Linux 5.14";
-  const vectron::testing::TempDir dir;
-  IndexOptions options = {.dimension = 2048};
-  options.vectors_dir = dir.path();
+TEST(Deletion, DeletionFreesMemoryAndReusesSlots) {
+  const IndexOptions options = {.dimension = 2048};
   HnswIndex index(options);
   const Vectors vectors = ClusteredVectors(256, options.dimension, 1);
   for (int round = 0; round < 2; ++round) {

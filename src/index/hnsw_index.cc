@@ -169,17 +169,17 @@ Status HnswIndex::Reserve(uint64_t slots) {
   return rest ? OkStatus() : NoMemory();
 }
 
-Status HnswIndex::ReserveDiskSpace(uint64_t count) {
-  if (core_.options.vectors_dir.empty()) return OkStatus();
-  const uint64_t slots = core_.slot_count.load(std::memory_order_relaxed) + count;
-  return core_.vectors.Reserve(RoundUp(std::min(slots, core_.options.slots_max), kSlotBatch));
+template <typename Read>
+auto HnswIndex::CheckingReads(const Read& read) const -> decltype(read()) {
+  if (core_.external == nullptr) return read();
+  ExternalVectors::TakeError().IgnoreError();  // left by background work on this thread
+  auto result = read();
+  VECTRON_RETURN_IF_ERROR(ExternalVectors::TakeError());
+  return result;
 }
 
 StatusOr<Slot> HnswIndex::TakeSlot() {
-  if (const auto free = free_.Take()) {
-    if (core_.vectors.PrepareReuse(*free)) return *free;
-    free_.Add({&*free, 1});  // ReserveDiskSpace has allocated space for a new slot.
-  }
+  if (const auto free = free_.Take()) return *free;
   const uint64_t slot = core_.slot_count.load(std::memory_order_relaxed);
   if (slot >= core_.options.slots_max) {
     return MakeError(Reason::kOverloaded, fmt::format("the index has used all of its {} slots",
@@ -220,6 +220,11 @@ StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
 uint64_t HnswIndex::Label(Slot slot) const {
   VECTRON_CHECK(slot < core_.SlotCount() && core_.live.Test(slot));
   return core_.labels[slot];
+}
+
+uint64_t HnswIndex::FingerprintOf(Slot slot) const {
+  VECTRON_CHECK(core_.external != nullptr && slot < core_.SlotCount() && core_.live.Test(slot));
+  return core_.external->fingerprint(slot);
 }
 
 void HnswIndex::Delete(Slot slot) {
@@ -336,8 +341,10 @@ StatusOr<std::vector<Hit>> HnswIndex::Find(std::span<const float> query,
                                            const SearchOptions& options, SlotFilter& filter,
                                            SearchScratch* scratch) const {
   const DotProductScale unit(core_.options.metric, query, &scratch->multiple);
-  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits,
-                           Searcher(core_, options, unit, filter, scratch).Run(unit.vector()));
+  const auto run = [&] {
+    return Searcher(core_, options, unit, filter, scratch).Run(unit.vector());
+  };
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, CheckingReads(run));
   for (Hit& hit : hits) hit.distance = unit.ToMetric(hit.distance);
   return hits;
 }
@@ -373,7 +380,8 @@ StatusOr<float> HnswIndex::Distance(std::span<const float> query, Slot slot) con
   if (slot >= core_.SlotCount() || !core_.live.Test(slot)) {
     return MakeError(Reason::kPointNotFound, fmt::format("slot {} holds no vector", slot));
   }
-  return DistanceTo(query, core_.vectors.Row(slot));
+  return CheckingReads(
+      [&]() -> StatusOr<float> { return DistanceTo(query, core_.vectors.Row(slot)); });
 }
 
 StatusOr<float> HnswIndex::Distance(std::span<const float> query,
@@ -397,10 +405,12 @@ StatusOr<std::vector<float>> HnswIndex::GetVector(Slot slot) const {
   if (slot >= core_.SlotCount() || !core_.live.Test(slot)) {
     return MakeError(Reason::kPointNotFound, fmt::format("slot {} holds no vector", slot));
   }
-  std::vector<float> vector;
-  const float* stored = core_.vectors.Vector(slot, &vector);
-  if (stored != vector.data()) vector.assign(stored, stored + vector.size());
-  return vector;
+  return CheckingReads([&]() -> StatusOr<std::vector<float>> {
+    std::vector<float> vector;
+    const float* stored = core_.vectors.Vector(slot, &vector);
+    if (stored != vector.data()) vector.assign(stored, stored + vector.size());
+    return vector;
+  });
 }
 
 std::unique_ptr<VectorIndex::Snapshot> HnswIndex::TakeSnapshot() {
@@ -426,9 +436,18 @@ Status HnswIndex::Restore(const std::string& path) {
   std::vector<Slot> free = reader.free();
   std::reverse(free.begin(), free.end());
   free_.Add(free);
+  has_oversized_checkpoint_ = core_.external != nullptr && reader.has_vectors();
+  if (core_.external == nullptr) RebuildEntryPoints();
+  return OkStatus();
+}
+
+void HnswIndex::FinishLoad() {
+  if (core_.external != nullptr) RebuildEntryPoints();
+}
+
+void HnswIndex::RebuildEntryPoints() {
   const EpochManager::Guard guard = core_.epochs.Enter();
   builder_.RebuildEntryPoints(core_.MakeRepairScorer(), ThreadScratch<LinkScratch>().get());
-  return OkStatus();
 }
 
 IndexStats HnswIndex::Stats() const {
@@ -449,7 +468,7 @@ IndexStats HnswIndex::Stats() const {
                        core_.codes.memory_bytes() + core_.live.memory_bytes() +
                        core_.labels.memory_bytes() + removing_.memory_bytes() +
                        core_.unindexed.memory_bytes() - free_.released_bytes();
-  stats.mapped_bytes = core_.vectors.mapped_bytes();
+  stats.has_oversized_checkpoint = has_oversized_checkpoint_;
   stats.cold_bytes = std::min(stats.cold_bytes, stats.memory_bytes);
   return stats;
 }

@@ -26,10 +26,11 @@ class HnswIndex final : public VectorIndex {
   explicit HnswIndex(const IndexOptions& options);
   ~HnswIndex() override;
 
+  void FinishLoad() override;
   const IndexOptions& options() const override { return core_.options; }
   StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) override;
-  Status ReserveDiskSpace(uint64_t count) override;
   uint64_t Label(Slot slot) const override;
+  uint64_t FingerprintOf(Slot slot) const override;
   void Delete(Slot slot) override;
   size_t LinkPending(size_t count_max) override;
   bool Consolidate() override;
@@ -62,6 +63,10 @@ class HnswIndex final : public VectorIndex {
   StatusOr<std::vector<Hit>> Find(std::span<const float> query, const SearchOptions& options,
                                   SlotFilter& filter, SearchScratch* scratch) const;
   float DistanceTo(std::span<const float> query, const std::byte* row) const;
+  // Returns read(), unless it had to approximate a vector that should have been readable.
+  template <typename Read>
+  auto CheckingReads(const Read& read) const -> decltype(read());
+  void RebuildEntryPoints();
   StatusOr<Slot> TakeSlot();
   Status NoMemory() const;
   Status Reserve(uint64_t slots);
@@ -74,7 +79,8 @@ class HnswIndex final : public VectorIndex {
   GraphBuilder builder_;
   Consolidator consolidator_;
 
-  uint64_t sequence_ = 1;  // Orders deletions and snapshots. Apply thread only.
+  bool has_oversized_checkpoint_ = false;  // Constant after Restore.
+  uint64_t sequence_ = 1;                  // Orders deletions and snapshots. Apply thread only.
 
   Mutex consolidate_mutex_;  // Held while slots move from consolidator_ to free_.
   FreeSlots free_;

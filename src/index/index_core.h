@@ -1,8 +1,10 @@
 #pragma once
 
 #include <atomic>
+#include <memory>
 
 #include "index/code_store.h"
+#include "index/external_vectors.h"
 #include "index/filter/plan_costs.h"
 #include "index/graph/graph.h"
 #include "index/memory/epoch.h"
@@ -24,8 +26,9 @@ namespace vectron::index {
 struct IndexCore {
   IndexCore(const IndexOptions& index_options, const Kernels& kernels)
       : options(index_options),
+        external(MakeExternalVectors()),
         vectors(options.dimension, options.quantization == Quantization::kSq8, epochs,
-                options.vectors_dir),
+                external.get()),
         space(options.metric, vectors, kernels),
         graph(options.m, options.seed),
         codes(space, graph, epochs, slot_count, options.memory),
@@ -70,7 +73,9 @@ struct IndexCore {
   std::atomic<uint64_t> slot_count{0};  // Slots ever used. Only the apply thread increases it.
   SlotBitmap live;                      // Written by the apply thread.
   TypedSlabArray<uint64_t> labels;      // Same access rules as `vectors`.
-  VectorStore vectors;                  // Written by the apply thread.
+  // Backs `vectors`. Null unless the index has a VectorSource.
+  const std::unique_ptr<ExternalVectors> external;
+  VectorStore vectors;  // Written by the apply thread.
   VectorSpace space;
   Graph graph;
   CodeStore codes;  // Unused without quantization.
@@ -85,6 +90,11 @@ struct IndexCore {
   // Searches that found mostly deleted nodes. They trigger consolidation even if few nodes are
   // deleted overall.
   mutable std::atomic<uint64_t> obstructed_count{0};
+
+ private:
+  std::unique_ptr<ExternalVectors> MakeExternalVectors() const;
+  // See ExternalVectors::Context.
+  void Approximate(Slot slot, float* vector) const;
 };
 
 }  // namespace vectron::index

@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/error.h"
 #include "base/memory_limit.h"
+#include "index/vector_source.h"
 #include "model/collection.h"
 
 struct roaring_bitmap_s;  // CRoaring's roaring_bitmap_t
@@ -41,10 +42,9 @@ struct IndexOptions {
   const Clock* clock = &SystemClock();  // Times plans and checkpoints. Must outlive the index.
   // The quantizer is not trained while its new codes do not fit. Null means unlimited.
   MemoryLimit* memory = nullptr;
-  // If not empty, an existing directory in which the float vectors are stored, in unnamed
-  // memory-mapped files. The graph and the codes stay in memory, and the vectors are read for
-  // rescoring. If empty, the vectors are kept in memory too.
-  std::string vectors_dir;
+  // If not null, the index and its checkpoints hold only the graph and the codes, and full vectors
+  // are read from here. A search then also returns the errors of these reads.
+  std::shared_ptr<const VectorSource> vector_source;
   // An index with at most this many components, counting 128 extra per vector, is always searched
   // exhaustively: a graph search would be barely faster and could miss results. Set to 0 to disable
   // this rule in tests and benchmarks of the graph.
@@ -120,14 +120,15 @@ struct IndexStats {
   uint64_t deleted_count = 0;           // Deleted vectors whose slots are not reusable yet.
   uint64_t unindexed_vector_count = 0;  // Unindexed live vectors, which searches scan.
   uint64_t slot_count = 0;              // High-water mark of slots.
-  uint64_t memory_bytes = 0;            // Memory allocated, excluding mapped_bytes.
-  uint64_t mapped_bytes = 0;            // Size of the vectors on disk.
+  uint64_t memory_bytes = 0;            // Memory allocated.
   // The part of memory_bytes that a graph search on codes does not touch (the full-precision
   // vectors).
   uint64_t cold_bytes = 0;
   // Fraction of recent operations on 8-bit codes that were too inaccurate and were repeated on
   // floats. Above 0.5, most operations start on floats.
   double fallback_rate = 0;
+  // The index has a VectorSource, but was loaded from a checkpoint with a copy of the vectors.
+  bool has_oversized_checkpoint = false;
 };
 
 // An HNSW index (Malkov and Yashunin, "Efficient and robust approximate nearest neighbor search
@@ -151,25 +152,28 @@ class VectorIndex {
 
   // Loads a file written by WriteCheckpoint. Returns CORRUPTION if it is truncated or modified,
   // INCOMPATIBLE_FORMAT if it has another version, and INVALID_ARGUMENT if its dimension, metric,
-  // quantization, m or seed differs from `options`.
+  // quantization, m or seed differs from `options`, or if it lacks the vectors and there is no
+  // VectorSource. With a source, call FinishLoad next.
   static StatusOr<std::unique_ptr<VectorIndex>> Load(const IndexOptions& options,
                                                      const std::string& path);
 
   virtual ~VectorIndex() = default;
 
+  // Performs the part of Load that may read from the VectorSource, which the caller can first
+  // prepare with the loaded labels. Does nothing without a source.
+  virtual void FinishLoad() = 0;
+
   virtual const IndexOptions& options() const = 0;
 
   // Stores `vector` in a free slot. It must have `dimension` finite components.
   // `label` is an opaque value that is returned in hits and saved in checkpoints. Returns
-  // INVALID_ARGUMENT for an invalid vector, OVERLOADED if out of slots or memory, or DISK_FULL.
+  // INVALID_ARGUMENT for an invalid vector, or OVERLOADED if out of slots or memory.
   virtual StatusOr<Slot> Put(std::span<const float> vector, uint64_t label) = 0;
-
-  // If vectors are stored on disk, preallocates space so that the next `count` puts cannot fail
-  // with DISK_FULL. Returns DISK_FULL if that is not possible. Apply thread only.
-  virtual Status ReserveDiskSpace(uint64_t count) = 0;
 
   // Returns the label of `slot`, which must be live. Apply thread only.
   virtual uint64_t Label(Slot slot) const = 0;
+  // Like Label, for the Fingerprint of the vector. Requires a VectorSource.
+  virtual uint64_t FingerprintOf(Slot slot) const = 0;
 
   // Marks `slot`, which must be live, as deleted. Searches that start afterwards do not return it.
   virtual void Delete(Slot slot) = 0;

@@ -59,57 +59,30 @@ void Widen(const uint8_t* bytes, size_t dimension, float* vector) {
 }
 
 VectorStore::VectorStore(size_t dimension, bool prefer_bytes, EpochManager& epochs,
-                         std::string disk_dir)
+                         ExternalVectors* external)
     : dimension_(dimension),
       float_stride_(dimension * sizeof(float)),
-      byte_stride_(RoundUp(dimension, 2)),
+      byte_stride_(external == nullptr ? RoundUp(dimension, 2) : 0),
       shift_(SlabShift(float_stride_)),
       mask_((uint64_t{1} << shift_) - 1),
-      prefer_bytes_(prefer_bytes && disk_dir.empty()),
+      prefer_bytes_(prefer_bytes),
       slabs_max_(std::min(kSlabsMax, (kSlotsMax >> shift_) + 1)),
       epochs_(epochs),
-      disk_dir_(std::move(disk_dir)),
+      external_(external),
       directory_memory_(slabs_max_ * sizeof(*directory_)),
       directory_(reinterpret_cast<std::atomic<std::byte*>*>(directory_memory_.start())) {}
 
 Status VectorStore::Reserve(uint64_t count) {
+  if (external_ != nullptr) {
+    return external_->Reserve(count) ? OkStatus() : NoMemory(count, dimension_);
+  }
   const uint64_t reserved = reserved_.load(std::memory_order_relaxed);
   if (count <= reserved) return OkStatus();
-  if (!disk_dir_.empty()) {
-    VECTRON_RETURN_IF_ERROR(ReserveOnDisk(count));
-    reserved_.store(count, std::memory_order_release);
-    return OkStatus();
-  }
   while (slabs_.size() << shift_ < count) {
     if (!AddSlab()) return NoMemory(count, dimension_);
   }
   reserved_.store(count, std::memory_order_release);
   EnableHugePagesIfLarge();
-  return OkStatus();
-}
-
-// The first slab grows by doubling, so that a small index uses little disk space. Later slabs are
-// allocated in full, with one mapping each, because a process is limited to about 65,000 mappings.
-Status VectorStore::ReserveOnDisk(uint64_t count) {
-  constexpr size_t kFirstBytes = size_t{1} << 20;
-  while (file_slabs_.size() << shift_ < count) {
-    if (directory_ == nullptr || file_slabs_.size() == slabs_max_) {
-      return NoMemory(count, dimension_);
-    }
-    auto slab = std::make_unique<FileSlab>(SlabBytes(float_stride_));
-    if (slab->start() == nullptr) return NoMemory(count, dimension_);
-    if (!file_slabs_.empty()) VECTRON_RETURN_IF_ERROR(slab->Extend(slab->size_bytes(), disk_dir_));
-    mapped_bytes_.fetch_add(slab->mapped_bytes(), std::memory_order_relaxed);
-    directory_[file_slabs_.size()].store(slab->start(), std::memory_order_release);
-    file_slabs_.push_back(std::move(slab));
-  }
-  FileSlab& first = *file_slabs_.front();
-  const size_t required_bytes = std::min<size_t>(count * float_stride_, first.size_bytes());
-  const size_t before = first.mapped_bytes();
-  if (required_bytes <= before) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(
-      first.Extend(std::max({required_bytes, 2 * before, kFirstBytes}), disk_dir_));
-  mapped_bytes_.fetch_add(first.mapped_bytes() - before, std::memory_order_relaxed);
   return OkStatus();
 }
 
@@ -147,7 +120,7 @@ bool VectorStore::ConvertToFloats(uint64_t number) {
 }
 
 bool VectorStore::Write(Slot slot, const float* vector) {
-  const bool fits = !IsBytes(Row(slot)) || FitsInBytes(vector, dimension_);
+  const bool fits = external_ != nullptr || !IsBytes(Row(slot)) || FitsInBytes(vector, dimension_);
   if (!fits && !ConvertToFloats(slot >> shift_)) return false;
   Restore(slot, vector);
   written_ = std::max(written_, uint64_t{slot} + 1);
@@ -155,6 +128,7 @@ bool VectorStore::Write(Slot slot, const float* vector) {
 }
 
 bool VectorStore::KeepAsFloats(uint64_t first, uint64_t count) {
+  if (external_ != nullptr) return true;
   for (uint64_t slab = first >> shift_; slab << shift_ < first + count; ++slab) {
     if (!IsBytes(Row(static_cast<Slot>(slab << shift_)))) continue;
     if (!ConvertToFloats(slab)) return false;
@@ -165,6 +139,7 @@ bool VectorStore::KeepAsFloats(uint64_t first, uint64_t count) {
 }
 
 void VectorStore::Restore(Slot slot, const float* vector) {
+  if (external_ != nullptr) return external_->Write(slot, vector);
   std::byte* row = At(slot);
   if (IsBytes(row)) {
     Narrow(vector, dimension_, reinterpret_cast<uint8_t*>(row - kBytesMark));
@@ -174,6 +149,11 @@ void VectorStore::Restore(Slot slot, const float* vector) {
 }
 
 void VectorStore::RestoreBytes(Slot slot, const uint8_t* bytes) {
+  if (external_ != nullptr) {
+    std::vector<float> vector(dimension_);
+    Widen(bytes, dimension_, vector.data());
+    return external_->Write(slot, vector.data());
+  }
   std::byte* row = At(slot);
   if (IsBytes(row)) {
     std::memcpy(row - kBytesMark, bytes, dimension_);
@@ -183,53 +163,31 @@ void VectorStore::RestoreBytes(Slot slot, const uint8_t* bytes) {
 }
 
 bool VectorStore::Equal(Slot a, Slot b) const {
+  if (external_ != nullptr) return external_->fingerprint(a) == external_->fingerprint(b);
   thread_local std::vector<float> a_scratch;
   thread_local std::vector<float> b_scratch;
   return std::memcmp(Vector(a, &a_scratch), Vector(b, &b_scratch), float_stride_) == 0;
 }
 
 void VectorStore::Fetch(const std::byte* const* rows, size_t count) const {
-  for (size_t i = 0; i < count; ++i) {
-    if (disk_dir_.empty()) {
-      Prefetch(rows[i]);
-    } else {
-      // Issue all reads up front. Faulting the rows in one by one is many times slower.
-      index::ReadAhead(rows[i], float_stride_);
-    }
-  }
-}
-
-void VectorStore::ReadAhead(uint64_t first, uint64_t count) const {
-  if (disk_dir_.empty()) return;
-  for (uint64_t slot = first; slot < first + count;) {
-    const uint64_t contiguous = std::min(first + count - slot, mask_ + 1 - (slot & mask_));
-    index::ReadAhead(At(static_cast<Slot>(slot)), contiguous * float_stride_);
-    slot += contiguous;
-  }
-}
-
-bool VectorStore::PrepareReuse(Slot slot) {
-  return disk_dir_.empty() || FillHole(At(slot), float_stride_);
+  for (size_t i = 0; i < count; ++i) Prefetch(rows[i]);
 }
 
 uint64_t VectorStore::Discard(uint64_t first, uint64_t count) {
+  if (external_ != nullptr) return 0;
   uint64_t bytes = 0;
   for (uint64_t slot = first; slot < first + count;) {
     const uint64_t contiguous = std::min(first + count - slot, mask_ + 1 - (slot & mask_));
     std::byte* row = At(static_cast<Slot>(slot));
-    if (disk_dir_.empty()) {
-      bytes += IsBytes(row) ? index::Discard(row - kBytesMark, contiguous * byte_stride_)
-                            : index::Discard(row, contiguous * float_stride_);
-    } else {
-      PunchHole(row, contiguous * float_stride_);
-    }
+    bytes += IsBytes(row) ? index::Discard(row - kBytesMark, contiguous * byte_stride_)
+                          : index::Discard(row, contiguous * float_stride_);
     slot += contiguous;
   }
   return bytes;
 }
 
 uint64_t VectorStore::memory_bytes() const {
-  if (!disk_dir_.empty()) return 0;
+  if (external_ != nullptr) return external_->memory_bytes();
   const uint64_t count = reserved_.load(std::memory_order_acquire);
   uint64_t used = 0;
   for (uint64_t first = 0; first < count; first += mask_ + 1) {

@@ -4,12 +4,11 @@
 #include <cstddef>
 #include <cstdint>
 #include <memory>
-#include <string>
 #include <vector>
 
 #include "base/error.h"
+#include "index/external_vectors.h"
 #include "index/memory/epoch.h"
-#include "index/memory/file_slab.h"
 #include "index/memory/slab.h"
 #include "index/vector_index.h"
 
@@ -32,19 +31,22 @@ void Widen(const uint8_t* bytes, size_t dimension, float* vector);
 // A row is a pointer into a slab. Byte rows are tagged with an odd address, one past their first
 // byte. Float rows are aligned.
 //
+// With ExternalVectors there are no slabs. A row is then the slot number with the same tag, and
+// Vector copies it from the source.
+//
 // Thread safety: only the apply thread calls Reserve and Write. Any thread that has seen a slot
 // become visible may call Row, and must hold an epoch guard while it uses the row.
 class VectorStore {
  public:
   // Byte rows must be widened for every distance computation, so set `prefer_bytes` only if graph
-  // searches use codes. If `disk_dir` is set, vectors are stored there, always as floats
-  // (IndexOptions::vectors_dir).
-  VectorStore(size_t dimension, bool prefer_bytes, EpochManager& epochs, std::string disk_dir = {});
+  // searches use codes. `external` may be null, and must otherwise outlive this object.
+  VectorStore(size_t dimension, bool prefer_bytes, EpochManager& epochs,
+              ExternalVectors* external = nullptr);
   VectorStore(const VectorStore&) = delete;
   VectorStore& operator=(const VectorStore&) = delete;
 
   size_t dimension() const { return dimension_; }
-  // Makes slots [0, count) usable. Returns OVERLOADED if out of memory, or DISK_FULL.
+  // Makes slots [0, count) usable. Returns OVERLOADED if out of memory.
   Status Reserve(uint64_t count);
   // Returns false, leaving the store unchanged, if there is no memory to convert the slab to
   // floats.
@@ -59,12 +61,20 @@ class VectorStore {
   void RestoreBytes(Slot slot, const uint8_t* bytes);
   void FinishRestore(uint64_t slot_count) { written_ = slot_count; }
 
-  const std::byte* Row(Slot slot) const { return At(slot); }
-  // Returns the row as floats. A byte row is widened into `scratch`, which must hold dimension()
-  // floats.
+  const std::byte* Row(Slot slot) const {
+    if (external_ == nullptr) return At(slot);
+    // NOLINTNEXTLINE(performance-no-int-to-ptr): never dereferenced.
+    return reinterpret_cast<const std::byte*>(uintptr_t{slot} * 2 + kBytesMark);
+  }
+  // Returns the row as floats. Unless IsFloats(row), they are written to `scratch`, which must hold
+  // dimension() floats.
   const float* Vector(const std::byte* row, float* scratch) const {
-    if (!IsBytes(row)) return reinterpret_cast<const float*>(row);
-    Widen(reinterpret_cast<const uint8_t*>(row - kBytesMark), dimension_, scratch);
+    if (IsFloats(row)) return reinterpret_cast<const float*>(row);
+    if (external_ != nullptr) {
+      external_->Read(static_cast<Slot>(reinterpret_cast<uintptr_t>(row) / 2), scratch);
+    } else {
+      Widen(reinterpret_cast<const uint8_t*>(row - kBytesMark), dimension_, scratch);
+    }
     return scratch;
   }
   const float* Vector(Slot slot, std::vector<float>* scratch) const {
@@ -73,6 +83,8 @@ class VectorStore {
   }
   // Compares two vectors bitwise.
   bool Equal(Slot a, Slot b) const;
+  // Whether the row points directly to floats.
+  static bool IsFloats(const std::byte* row) { return !IsBytes(row); }
   static bool IsBytes(const std::byte* row) {
     return reinterpret_cast<uintptr_t>(row) % 2 == kBytesMark;
   }
@@ -81,26 +93,20 @@ class VectorStore {
     for (size_t i = 0; i < bytes; i += 64) __builtin_prefetch(row + i);
   }
 
-  // Prefetches rows from memory or disk before their distances are computed.
+  // Prefetches rows before their distances are computed.
   void Fetch(const std::byte* const* rows, size_t count) const;
-  // Starts readahead for the reserved slots [first, first + count) if vectors are on disk.
-  void ReadAhead(uint64_t first, uint64_t count) const;
 
   // Releases the memory of slots [first, first + count); see SlabArray::Discard. Requires an epoch
-  // guard. For vectors on disk this frees disk space, which is not included in the result.
+  // guard.
   uint64_t Discard(uint64_t first, uint64_t count);
-  // Call before writing to a slot that may have been discarded. Returns false if the disk is full.
-  bool PrepareReuse(Slot slot);
 
   // Returns the memory used by the reserved slots, rounded up to pages. Thread-safe.
   uint64_t memory_bytes() const;
-  uint64_t mapped_bytes() const { return mapped_bytes_.load(std::memory_order_relaxed); }
 
  private:
   static constexpr ptrdiff_t kBytesMark = 1;
 
   size_t SlabBytes(size_t stride) const { return stride << shift_; }
-  Status ReserveOnDisk(uint64_t count);
   bool AddSlab();
   void EnableHugePagesIfLarge();
   bool ConvertToFloats(uint64_t slab);
@@ -111,21 +117,20 @@ class VectorStore {
 
   const size_t dimension_;
   const size_t float_stride_;
-  const size_t byte_stride_;  // Even, so that all byte rows have odd addresses.
+  // Even, so that all byte rows have odd addresses. 0 for external rows: nothing to prefetch.
+  const size_t byte_stride_;
   const uint32_t shift_;
   const uint64_t mask_;
   const bool prefer_bytes_;
   const uint64_t slabs_max_;
   EpochManager& epochs_;
-  const std::string disk_dir_;  // Empty if vectors are in memory.
+  ExternalVectors* const external_;  // Null if vectors are in memory.
   const Slab directory_memory_;
   // slabs_max_ pointers, each to the first row of a slab. Null if allocation failed.
   std::atomic<std::byte*>* const directory_;
   std::atomic<uint64_t> reserved_{0};  // Number of reserved slots.
-  std::atomic<uint64_t> mapped_bytes_{0};
-  // Accessed only by the thread that calls Reserve. At most one of the two is non-empty.
+  // Accessed only by the thread that calls Reserve.
   std::vector<std::shared_ptr<Slab>> slabs_;
-  std::vector<std::unique_ptr<FileSlab>> file_slabs_;
   uint64_t written_ = 0;  // Slots at or above this were never written.
   bool huge_ = false;
 };

@@ -1,9 +1,9 @@
 #include <gtest/gtest.h>
 
 #include <filesystem>
+#include <map>
 
-#include "base/testing/file_size_limit.h"
-#include "base/testing/temp_dir.h"
+#include "index/external_vectors.h"
 #include "index/testing/fixtures.h"
 
 namespace vectron::index {
@@ -14,124 +14,176 @@ using testing::LinkAll;
 using testing::SearchOrDie;
 using testing::TempFile;
 using testing::Vectors;
-using vectron::testing::ScopedFileSizeLimit;
 
-constexpr uint32_t kDiskDimension = 256;  // 1 KiB per vector.
+constexpr uint32_t kDiskDimension = 128;
+constexpr size_t kDiskCount = 3000;  // More than the index caches.
+
+// Like a store, forgets a vector as soon as it is deleted.
+struct MapSource final : VectorSource {
+  StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
+                      std::span<float> vector) const override {
+    VECTRON_RETURN_IF_ERROR(error);
+    const auto it = label.has_value() ? vectors.find(*label) : vectors.end();
+    if (it == vectors.end() || Fingerprint(it->second) != fingerprint) return false;
+    std::copy(it->second.begin(), it->second.end(), vector.begin());
+    return true;
+  }
+
+  std::map<uint64_t, std::vector<float>> vectors;
+  Status error;
+};
 
 class VectorsOnDisk : public ::testing::Test {
  protected:
-  IndexOptions OnDisk(Quantization quantization = Quantization::kSq8) const {
+  IndexOptions OnDisk(Metric metric = Metric::kL2) const {
     return {.dimension = kDiskDimension,
-            .quantization = quantization,
+            .metric = metric,
             .m = 8,
-            .ef_construction = 20,
-            .vectors_dir = dir_.path()};
+            .ef_construction = 40,
+            .vector_source = source_,
+            .scanned_components_max = 0};
   }
   static IndexOptions InMemory(IndexOptions options) {
-    options.vectors_dir.clear();
+    options.vector_source = nullptr;
     return options;
   }
+  std::vector<Slot> Add(VectorIndex& index, const Vectors& vectors, uint64_t first_label = 0) {
+    std::vector<Slot> slots;
+    for (size_t i = 0; i < vectors.size(); ++i) {
+      source_->vectors[first_label + i] = vectors[i];
+      slots.push_back(index.Put(vectors[i], first_label + i).value());
+    }
+    LinkAll(index);
+    return slots;
+  }
+  void Remove(VectorIndex& index, Slot slot) {
+    source_->vectors.erase(index.Label(slot));
+    index.Delete(slot);
+  }
+  std::unique_ptr<VectorIndex> Reload(VectorIndex& index, const IndexOptions& options) {
+    EXPECT_EQ(index.WriteCheckpoint(*index.TakeSnapshot(), file_.path(), 0), OkStatus());
+    std::unique_ptr<VectorIndex> loaded = VectorIndex::Load(options, file_.path()).value();
+    loaded->FinishLoad();
+    return loaded;
+  }
+  void ExpectExactDistances(const VectorIndex& index, const Vectors& queries) const {
+    for (const auto& query : queries) {
+      for (const Hit& hit : SearchOrDie(index, query, {})) {
+        EXPECT_EQ(hit.distance, index.Distance(query, source_->vectors.at(hit.label)).value());
+      }
+    }
+  }
+  static void ExpectAlike(const VectorIndex& a, const VectorIndex& b) {
+    for (const auto& query : ClusteredVectors(20, kDiskDimension, 3)) {
+      for (const bool exact : {false, true}) {
+        EXPECT_EQ(SearchOrDie(a, query, {.exact = exact}), SearchOrDie(b, query, {.exact = exact}));
+      }
+    }
+    a.ForEachLive([&](Slot slot, uint64_t) {
+      EXPECT_EQ(a.GetVector(slot).value(), b.GetVector(slot).value()) << slot;
+    });
+  }
 
-  const vectron::testing::TempDir dir_;
+  const std::shared_ptr<MapSource> source_ = std::make_shared<MapSource>();
+  const TempFile file_;
 };
 
-void ExpectAlike(const VectorIndex& a, const VectorIndex& b) {
-  for (const auto& query : ClusteredVectors(20, kDiskDimension, 3)) {
-    for (const bool exact : {false, true}) {
-      EXPECT_EQ(SearchOrDie(a, query, {.exact = exact}), SearchOrDie(b, query, {.exact = exact}));
-    }
-  }
-  a.ForEachLive(
-      [&](Slot slot, uint64_t) { EXPECT_EQ(*a.GetVector(slot), *b.GetVector(slot)) << slot; });
-}
-
-TEST_F(VectorsOnDisk, ResultsMatchInMemoryIndex) {
-  const Vectors vectors = ClusteredVectors(1500, kDiskDimension, 1);
-  for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
-    const auto on_disk = testing::MakeIndex(OnDisk(quantization));
-    const auto in_memory = testing::MakeIndex(InMemory(OnDisk(quantization)));
-    for (VectorIndex* index : {on_disk.get(), in_memory.get()}) {
-      std::vector<Slot> slots = testing::PutAll(*index, vectors);
-      LinkAll(*index);
-      for (size_t i = 0; i < 200; ++i) index->Delete(slots[i]);
-      testing::ConsolidateAll(*index);
-      testing::PutAll(*index, ClusteredVectors(100, kDiskDimension, 2));
-      LinkAll(*index);
-    }
+TEST_F(VectorsOnDisk, ResultsMatchInMemoryIndexBeforeAndAfterACheckpoint) {
+  const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
+  const uint64_t float_bytes = kDiskCount * kDiskDimension * sizeof(float);
+  for (const Metric metric : kMetrics) {
+    SCOPED_TRACE(MetricName(metric));
+    const auto on_disk = testing::CreateOrDie(OnDisk(metric));
+    const auto in_memory = testing::CreateOrDie(InMemory(OnDisk(metric)));
+    Add(*on_disk, vectors);
+    Add(*in_memory, vectors);
     ExpectAlike(*on_disk, *in_memory);
-    const IndexStats stats = on_disk->Stats();
-    const uint64_t bytes = vectors.size() * kDiskDimension * sizeof(float);
-    EXPECT_GE(stats.mapped_bytes, bytes);
-    EXPECT_LE(stats.mapped_bytes, 2 * bytes);
-    EXPECT_EQ(stats.cold_bytes, 0u);
-    EXPECT_EQ(in_memory->Stats().mapped_bytes, 0u);
-    EXPECT_LE(stats.memory_bytes + bytes, in_memory->Stats().memory_bytes);
+    EXPECT_LE(on_disk->Stats().memory_bytes + float_bytes / 2, in_memory->Stats().memory_bytes);
+
+    const auto loaded = Reload(*on_disk, on_disk->options());
+    EXPECT_LT(std::filesystem::file_size(file_.path()), float_bytes / 2);
+    EXPECT_FALSE(loaded->Stats().has_oversized_checkpoint);
+    EXPECT_EQ(ReasonOf(VectorIndex::Load(in_memory->options(), file_.path()).status()),
+              Reason::kInvalidArgument);
+    ExpectAlike(*loaded, *Reload(*in_memory, in_memory->options()));
   }
 }
 
-// Destructors do not run after a crash, so the files must be unnamed.
-TEST_F(VectorsOnDisk, LeavesNoFilesInDirectory) {
-  const auto index = testing::MakeIndex(OnDisk());
-  testing::PutAll(*index, ClusteredVectors(100, kDiskDimension, 1));
-  EXPECT_GT(index->Stats().mapped_bytes, 0u);
-  EXPECT_TRUE(std::filesystem::is_empty(dir_.path()));
-}
-
-// The vectors exceed one 16 MB slab.
-TEST_F(VectorsOnDisk, CheckpointLoadsInEitherStorageMode) {
-  constexpr size_t kCount = 20'000;
-  const auto vector_of = [](size_t i) {
-    std::vector<float> vector(kDiskDimension, static_cast<float>(i % 100));
-    vector[i % kDiskDimension] = static_cast<float>(i) / 8;
-    return vector;
-  };
-  for (const bool was_on_disk : {false, true}) {
-    const IndexOptions options = was_on_disk ? OnDisk() : InMemory(OnDisk());
-    const auto index = testing::CreateOrDie(options);
-    for (size_t i = 0; i < kCount; ++i) ASSERT_TRUE(index->Put(vector_of(i), i).ok());
-    const TempFile file;
-    ASSERT_TRUE(index->WriteCheckpoint(*index->TakeSnapshot(), file.path(), 0).ok());
-    const auto loaded = VectorIndex::Load(was_on_disk ? InMemory(options) : OnDisk(), file.path());
-    ASSERT_TRUE(loaded.ok()) << loaded.status();
-    EXPECT_EQ((*loaded)->Stats().mapped_bytes == 0, was_on_disk);
-    for (size_t i = 0; i < kCount; ++i) {
-      ASSERT_EQ(*(*loaded)->GetVector(static_cast<Slot>(i)), vector_of(i)) << i;
-    }
+TEST_F(VectorsOnDisk, LoadsACheckpointThatHoldsTheVectors) {
+  for (const Vectors& vectors : {ClusteredVectors(kDiskCount, kDiskDimension, 1),
+                                 testing::ByteVectors(kDiskCount, kDiskDimension, 1)}) {
+    const auto in_memory = testing::CreateOrDie(InMemory(OnDisk()));
+    Add(*in_memory, vectors);
+    const auto loaded = Reload(*in_memory, OnDisk());
+    EXPECT_TRUE(loaded->Stats().has_oversized_checkpoint);
+    ExpectAlike(*loaded, *Reload(*in_memory, in_memory->options()));
   }
 }
 
-TEST_F(VectorsOnDisk, FullDiskRejectsPutsAndKeepsExistingVectors) {
+TEST_F(VectorsOnDisk, LoadReadsNoVectors) {
   const auto index = testing::CreateOrDie(OnDisk());
-  const Vectors vectors = ClusteredVectors(5000, kDiskDimension, 1);
-  size_t count = 0;
-  {
-    const ScopedFileSizeLimit full(2 << 20);
-    Status status;
-    while (status.ok() && count < vectors.size()) {
-      status = index->Put(vectors[count], count).status();
-      count += status.ok();
-    }
-    EXPECT_EQ(ReasonOf(status), Reason::kDiskFull) << status;
-    EXPECT_EQ(ReasonOf(index->ReserveDiskSpace(1)), Reason::kDiskFull);
-    EXPECT_GT(count, 1000u);
-    EXPECT_EQ(index->Stats().live_count, count);
-    EXPECT_EQ(SearchOrDie(*index, vectors[count - 1], {})[0].label, count - 1);
-  }
-  EXPECT_TRUE(index->ReserveDiskSpace(vectors.size() - count).ok());
-  const ScopedFileSizeLimit full(1 << 16);
-  for (; count < vectors.size(); ++count) {
-    ASSERT_TRUE(index->Put(vectors[count], count).ok()) << count;
-  }
-  EXPECT_EQ(SearchOrDie(*index, vectors.back(), {})[0].label, count - 1);
+  Add(*index, ClusteredVectors(kDiskCount, kDiskDimension, 1));
+  source_->error = Internal("must not be read");
+  ExternalVectors::TakeError().IgnoreError();
+  Reload(*index, OnDisk());
+  EXPECT_EQ(ExternalVectors::TakeError(), OkStatus());
 }
 
-TEST_F(VectorsOnDisk, ErrorNamesMissingDirectory) {
-  IndexOptions options = OnDisk();
-  options.vectors_dir = dir_.Join("missing");
-  const Status status =
-      testing::CreateOrDie(options)->Put(std::vector<float>(kDiskDimension, 1), 0).status();
-  EXPECT_EQ(ReasonOf(status), Reason::kInternal);
-  EXPECT_NE(status.message().find(options.vectors_dir), std::string::npos) << status;
+TEST_F(VectorsOnDisk, CheckpointRemembersThatIntegralCodesAreInexact) {
+  const auto index = testing::CreateOrDie(OnDisk());
+  Vectors vectors = testing::ByteVectors(kDiskCount, kDiskDimension, 1);
+  Add(*index, vectors);
+  Vectors inexact = {vectors[0]};
+  inexact[0][0] += 0.25f;
+  Add(*index, inexact, kDiskCount);
+  ExpectExactDistances(*Reload(*index, OnDisk()), {vectors[0]});
+}
+
+// The deleted nodes are still in the graph when the quantizer is first trained or retrained.
+TEST_F(VectorsOnDisk, DeletedNodesWithoutVectorsDoNotHurtRecall) {
+  const Vectors vectors = ClusteredVectors(6000, kDiskDimension, 1);
+  const Vectors queries(vectors.begin(), vectors.begin() + 100);
+  std::vector<double> recalls;
+  for (const IndexOptions& options : {OnDisk(), InMemory(OnDisk())}) {
+    auto index = testing::CreateOrDie(options);
+    for (auto first = vectors.begin(); first != vectors.end(); first += 600) {
+      const auto first_label = static_cast<uint64_t>(first - vectors.begin());
+      const std::vector<Slot> slots = Add(*index, Vectors(first, first + 600), first_label);
+      for (size_t i = 0; i < slots.size(); i += 11) Remove(*index, slots[i]);
+      index = Reload(*index, options);
+    }
+    ASSERT_GT(index->Stats().deleted_count, 500u);
+    ExpectExactDistances(*index, queries);
+    recalls.push_back(testing::RecallAt10(*index, queries, 32));
+  }
+  EXPECT_GE(recalls[0], recalls[1] - 0.02);
+}
+
+TEST_F(VectorsOnDisk, DuplicateOfADeletedVectorHasItsOwnDistance) {
+  const auto index = testing::CreateOrDie(OnDisk());
+  const Vectors vectors = ClusteredVectors(100, kDiskDimension, 1);
+  const std::vector<Slot> slots = Add(*index, vectors);
+  Add(*index, {vectors[7]}, 100);
+  Remove(*index, slots[7]);
+  const auto loaded = Reload(*index, OnDisk());
+  const std::vector<Hit> hits = SearchOrDie(*loaded, vectors[7], {.k = 100, .ef = 100});
+  EXPECT_EQ(hits.front().label, 100u);
+  EXPECT_EQ(hits.front().distance, 0);
+}
+
+TEST_F(VectorsOnDisk, SearchFailsIfAVectorCannotBeRead) {
+  const auto built = testing::CreateOrDie(OnDisk());
+  const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
+  Add(*built, vectors);
+  const auto index = Reload(*built, OnDisk());
+  source_->error = Corruption("bad checksum");
+  EXPECT_EQ(index->Search(vectors[0], {}).status(), source_->error);
+  EXPECT_EQ(index->GetVector(0).status(), source_->error);
+  source_->error = OkStatus();
+  source_->vectors.erase(0);
+  EXPECT_EQ(ReasonOf(index->Search(vectors[0], {}).status()), Reason::kInternal);
+  source_->vectors[0] = vectors[0];
+  EXPECT_EQ(SearchOrDie(*index, vectors[0], {}).front().label, 0u);
 }
 
 }  // namespace

@@ -32,6 +32,7 @@ vectron_library(vectron_shard
     state_directory.cc
     state_holder.cc
     store.cc
+    stored_vectors.cc
     write_stage.cc
   DEPS vectron_model vectron_consensus vectron_index vectron_storage roaring::roaring
   PRIVATE_DEPS vectron_proto_internal)

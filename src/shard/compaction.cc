@@ -109,6 +109,7 @@ Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
   for (const PointId& id : ids) status.Update(RelocateOne(vector, id, columns.get()));
   if (columns != nullptr) columns->EndWrites(state_->applied());
   ++state_->relocations_ended;
+  state_->index->Reclaim();
   return status;
 }
 
@@ -127,12 +128,20 @@ Status Compaction::RelocateOne(size_t vector, const PointId& id, PayloadIndexes*
     columns->Put(id, record.payload);
     state_->index->ReportSlots(id, columns);
   }
+  state_->index->RetainVectors(id);
   return state_->index->Relocate(vector, id, values.front(), columns);
 }
 
 Status Compaction::PurgeStore() {
   storage::Database& database = state_->store->database();
-  VECTRON_RETURN_IF_ERROR(WaitUntil([&] { return !database.HasSnapshotBefore(store_sequence_); }));
+  const auto has_no_old_snapshot = [&]() -> StatusOr<bool> {
+    // Retained vectors hold snapshots, which an idle shard would not release.
+    MutexLock lock(states_.apply_mutex());
+    VECTRON_RETURN_IF_ERROR(state_->failure);
+    state_->index->Reclaim();
+    return !database.HasSnapshotBefore(store_sequence_);
+  };
+  VECTRON_RETURN_IF_ERROR(WaitUntil(has_no_old_snapshot));
   for (const storage::Family family : {Store::kVectors, Store::kPoints, Store::kIdSets}) {
     if (family == Store::kVectors && garbage_.vector_count == 0) continue;
     VECTRON_RETURN_IF_ERROR(database.Purge(family, cancelled_));

@@ -97,8 +97,6 @@ StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
     }
     auto index = LoadFrom(dir, applied, schema, epochs, resources);
     if (index.ok()) return std::optional<Loaded>({*std::move(index), applied});
-    // An older checkpoint or a rebuild from the store would need as much space.
-    if (ReasonOf(index.status()) == Reason::kDiskFull) return index.status();
     VECTRON_LOG_WARN("ignoring checkpoint {}: {}", dir, index.status().ToString());
   }
   return std::optional<Loaded>();

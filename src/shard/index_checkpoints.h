@@ -24,8 +24,8 @@ class IndexCheckpoints {
     LogIndex applied;
   };
   // Loads the newest intact checkpoint that is not newer than `applied_max`. Logs and skips corrupt
-  // checkpoints, and removes incomplete ones left by a crash. Fails if the directory cannot be read
-  // or the directory for on-disk vectors is out of space.
+  // checkpoints, and removes incomplete ones left by a crash. Fails if the directory cannot be
+  // read.
   StatusOr<std::optional<Loaded>> Load(const Schema& schema, ReadEpochs* epochs,
                                        const IndexResources& resources, LogIndex applied_max);
 

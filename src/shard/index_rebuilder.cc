@@ -154,7 +154,7 @@ Status IndexRebuilder::Begin(ShardState& state, size_t number, const VectorConfi
         environment_.memory->CheckGrowth(state.index->Stats(number).live_count * bytes_each));
   }
   state.rebuild_cursor = VectorKey(number, "");
-  return state.index->BeginRebuild(number, config, {state.path, environment_.memory});
+  return state.index->BeginRebuild(number, config, {&state.store->database(), environment_.memory});
 }
 
 }  // namespace vectron::shard

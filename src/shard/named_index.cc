@@ -19,13 +19,18 @@ bool SameBits(std::span<const float> a, std::span<const float> b) {
   return a.size() == b.size() && std::memcmp(a.data(), b.data(), a.size_bytes()) == 0;
 }
 
-index::IndexOptions IndexOptionsOf(const VectorConfig& config, const IndexResources& resources) {
+index::IndexOptions IndexOptionsOf(const VectorConfig& config,
+                                   const NamedIndex::Resources& resources) {
   index::IndexOptions options;
-  if (config.on_disk) options.vectors_dir = resources.vectors_dir;
+  options.vector_source = resources.vector_source;
   options.memory = resources.memory;
   options.dimension = config.dimension;
   options.metric = config.metric;
   options.quantization = config.quantization;
+  // Without codes, every step of a graph search would read from the store.
+  if (config.on_disk && config.quantization == Quantization::kNone) {
+    options.quantization = Quantization::kSq8;
+  }
   options.m = config.hnsw.m;
   options.ef_construction = config.hnsw.ef_construction;
   return options;
@@ -37,7 +42,6 @@ class IndexOf : public NamedIndex {
  public:
   explicit IndexOf(std::unique_ptr<Index> index) : index_(std::move(index)) {}
 
-  Status ReserveDiskSpace(uint64_t) override { return OkStatus(); }  // no disk space needed
   uint64_t Label(Slot slot) const override { return index_->Label(slot); }
   void Delete(Slot slot) override { index_->Delete(slot); }
   std::unique_ptr<Snapshot> TakeSnapshot() override { return index_->TakeSnapshot(); }
@@ -62,7 +66,8 @@ class DenseIndex final : public IndexOf<VectorIndex> {
  public:
   using IndexOf::IndexOf;
 
-  Status ReserveDiskSpace(uint64_t count) override { return index_->ReserveDiskSpace(count); }
+  void FinishLoad() override { index_->FinishLoad(); }
+  uint64_t FingerprintOf(Slot slot) const override { return index_->FingerprintOf(slot); }
   StatusOr<Slot> Put(VectorView vector, uint64_t label) override {
     return index_->Put(vector.values, label);
   }
@@ -208,7 +213,7 @@ index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config) {
 }  // namespace
 
 StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Create(const VectorConfig& config,
-                                                         const IndexResources& resources) {
+                                                         const Resources& resources) {
   if (config.is_sparse()) {
     return std::make_unique<InvertedIndex>(
         std::make_unique<SparseIndex>(index::SparseIndexOptions{}));
@@ -221,7 +226,7 @@ StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Create(const VectorConfig& con
 }
 
 StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Load(const VectorConfig& config,
-                                                       const IndexResources& resources,
+                                                       const Resources& resources,
                                                        const std::string& path) {
   if (config.is_sparse()) {
     VECTRON_ASSIGN_OR_RETURN(auto index, SparseIndex::Load({}, path));

@@ -29,12 +29,6 @@ struct VectorView {
   std::span<const uint32_t> indices;  // Sparse vectors only. See NamedVector.
 };
 
-// What the indexes of a shard use from their environment.
-struct IndexResources {
-  std::string vectors_dir;        // On-disk vectors are stored in unnamed files in it.
-  MemoryLimit* memory = nullptr;  // Must outlive the indexes. Null means unlimited.
-};
-
 // Common interface to the dense, sparse or multi-vector index of one named vector. Arguments must
 // match the vector's configuration.
 //
@@ -42,19 +36,25 @@ struct IndexResources {
 class NamedIndex {
  public:
   using Snapshot = index::VectorIndex::Snapshot;
+  struct Resources {
+    MemoryLimit* memory = nullptr;  // Must outlive the index. Null means unlimited.
+    // For a dense vector that is on disk. See index::IndexOptions.
+    std::shared_ptr<const index::VectorSource> vector_source;
+  };
 
   static StatusOr<std::unique_ptr<NamedIndex>> Create(const VectorConfig& config,
-                                                      const IndexResources& resources);
+                                                      const Resources& resources);
   // Loads a file that WriteCheckpoint wrote with the same configuration.
   static StatusOr<std::unique_ptr<NamedIndex>> Load(const VectorConfig& config,
-                                                    const IndexResources& resources,
+                                                    const Resources& resources,
                                                     const std::string& path);
   virtual ~NamedIndex() = default;
 
   // --- apply thread ---
 
-  // See VectorIndex::ReserveDiskSpace.
-  virtual Status ReserveDiskSpace(uint64_t count) = 0;
+  // See VectorIndex. These two are needed only with a vector source.
+  virtual void FinishLoad() {}
+  virtual uint64_t FingerprintOf(index::Slot) const { return 0; }
   virtual StatusOr<index::Slot> Put(VectorView vector, uint64_t label) = 0;
   virtual uint64_t Label(index::Slot slot) const = 0;
   virtual void Delete(index::Slot slot) = 0;

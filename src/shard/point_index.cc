@@ -103,21 +103,14 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
   const auto has_file = [&](std::string_view name) {
     return std::find(files.begin(), files.end(), name) != files.end();
   };
-  struct Pooled {
-    size_t number;
-    Slot slot;
-    uint64_t label;
-  };
-  std::vector<Pooled> pooled;
+  std::vector<PooledSlot> pooled;
   for (size_t number = 0; number < schema.size(); ++number) {
     Field& field = loaded->fields_[number];
     const VectorConfig& config = schema.vector(number);
     const std::string file = FileOf(number, schema);
-    if (!has_file(file)) {
-      VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Create(config, resources));
-      continue;
-    }
-    VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Load(config, resources, dir + "/" + file));
+    const std::string path = has_file(file) ? dir + "/" + file : "";
+    VECTRON_ASSIGN_OR_RETURN(field, loaded->MakeField(number, config, resources, path));
+    if (path.empty()) continue;
     field.ids->Reserve(field.index->Stats().live_count);
     field.index->ForEachLive([&](Slot slot, uint64_t label) {
       if (KeyPool::IsPooledLabel(label)) {
@@ -127,21 +120,40 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
       }
     });
   }
-  if (!has_file(kIdsFile)) return loaded;
-  const std::string path = dir + "/" + std::string(kIdsFile);
+  if (has_file(kIdsFile) || !pooled.empty()) {
+    VECTRON_RETURN_IF_ERROR(loaded->LoadPooledIds(dir + "/" + std::string(kIdsFile), pooled));
+  }
+  for (const Field& field : loaded->fields_) field.index->FinishLoad();
+  return loaded;
+}
+
+StatusOr<PointIndex::Field> PointIndex::MakeField(size_t number, const VectorConfig& config,
+                                                  const IndexResources& resources,
+                                                  const std::string& path) const {
+  Field field;
+  if (config.on_disk && !config.is_sparse() && !config.is_multi()) {
+    field.stored = std::make_shared<StoredVectors>(resources.database, number, pool_);
+  }
+  const NamedIndex::Resources own{resources.memory, field.stored};
+  VECTRON_ASSIGN_OR_RETURN(field.index, path.empty() ? NamedIndex::Create(config, own)
+                                                     : NamedIndex::Load(config, own, path));
+  return field;
+}
+
+Status PointIndex::LoadPooledIds(const std::string& path, std::span<const PooledSlot> pooled) {
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
   if (!file.has_value()) return Corruption(fmt::format("{} is missing", path));
   VECTRON_ASSIGN_OR_RETURN(const std::string_view keys,
                            UnwrapChecked(kIdsMagic, kIdsFormat, *file, path));
   std::vector<uint64_t> labels;
   labels.reserve(pooled.size());
-  for (const Pooled& entry : pooled) labels.push_back(entry.label);
-  VECTRON_RETURN_IF_ERROR(loaded->pool_->Load(keys, std::move(labels)));
-  for (const Pooled& entry : pooled) {
-    const PointId id = loaded->pool_->Resolve(entry.label);
-    loaded->fields_[entry.number].ids->Insert(IdTable::HashOf(id), entry.slot);
+  for (const PooledSlot& entry : pooled) labels.push_back(entry.label);
+  VECTRON_RETURN_IF_ERROR(pool_->Load(keys, std::move(labels)));
+  for (const PooledSlot& entry : pooled) {
+    const PointId id = pool_->Resolve(entry.label);
+    fields_[entry.number].ids->Insert(IdTable::HashOf(id), entry.slot);
   }
-  return loaded;
+  return OkStatus();
 }
 
 StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
@@ -154,14 +166,14 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
     const VectorConfig& config = schema.vector(number);
     Field& field = next->fields_[number];
     if (!schema_.IsKeptIn(schema, number)) {
-      VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Create(config, resources));
+      VECTRON_ASSIGN_OR_RETURN(field, MakeField(number, config, resources));
     } else if (WithIndexSettings(config, schema_.vector(number)) == config) {
       field = fields_[number];
     } else if (second != nullptr && second->number == number && second->config == config) {
       field = second->field;
     } else {
       VECTRON_CHECK(Stats(number).live_count == 0);
-      VECTRON_ASSIGN_OR_RETURN(field.index, NamedIndex::Create(config, resources));
+      VECTRON_ASSIGN_OR_RETURN(field, MakeField(number, config, resources));
     }
   }
   return next;
@@ -206,7 +218,7 @@ Status PointIndex::BeginRebuild(size_t number, const VectorConfig& config,
   auto second = std::make_shared<Rebuild>();
   second->number = number;
   second->config = config;
-  VECTRON_ASSIGN_OR_RETURN(second->field.index, NamedIndex::Create(config, resources));
+  VECTRON_ASSIGN_OR_RETURN(second->field, MakeField(number, config, resources));
   SetRebuild(std::move(second));
   return OkStatus();
 }
@@ -217,7 +229,6 @@ Status PointIndex::CopyToRebuild(const PointId& id, VectorView vector) {
   const uint32_t hash = IdTable::HashOf(id);
   if (FindSlot(second->field, id, hash) != kNoSlot) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const uint64_t label, LabelFor(id, hash));
-  VECTRON_RETURN_IF_ERROR(second->field.index->ReserveDiskSpace(1));
   VECTRON_ASSIGN_OR_RETURN(const Slot slot, second->field.index->Put(vector, label));
   second->field.ids->Insert(hash, slot);
   return OkStatus();
@@ -235,8 +246,7 @@ void PointIndex::MirrorWrite(const Field& field, uint32_t hash, uint64_t label,
     mirror.Delete(old);
   }
   if (vector == nullptr) return;
-  const Status reserved = mirror.ReserveDiskSpace(1);
-  const StatusOr<Slot> slot = reserved.ok() ? mirror.Put(*vector, label) : StatusOr<Slot>(reserved);
+  const StatusOr<Slot> slot = mirror.Put(*vector, label);
   if (slot.ok()) return ids.Insert(hash, *slot);
   VECTRON_LOG_WARN("abandoning the index rebuild of vector \"{}\": {}", second->config.name,
                    slot.status().ToString());
@@ -253,11 +263,13 @@ Slot PointIndex::FindSlot(const Field& field, const PointId& id, uint32_t hash) 
   return field.ids->Find(hash, [&](Slot slot) { return IsLabelOf(field.index->Label(slot), id); });
 }
 
-Status PointIndex::ReserveDiskSpace(size_t count) {
+// The second index of a rebuild is not searched, so it can do without replaced vectors.
+void PointIndex::RetainVectors(const PointId& id) {
   for (const Field& field : fields_) {
-    VECTRON_RETURN_IF_ERROR(field.index->ReserveDiskSpace(count));
+    if (field.stored == nullptr) continue;
+    const Slot slot = FindSlot(field, id, IdTable::HashOf(id));
+    if (slot != kNoSlot) field.stored->Retain(id, field.index->FingerprintOf(slot));
   }
-  return OkStatus();
 }
 
 bool PointIndex::Contains(const PointId& id) const {
@@ -407,6 +419,9 @@ std::vector<PointId> PointIndex::FragmentedPoints(size_t number) {
 
 void PointIndex::Reclaim() {
   if (pool_->HasRetired()) pool_->Reclaim(epochs_->TryAdvance());
+  for (const Field& field : fields_) {
+    if (field.stored != nullptr) field.stored->Reclaim(*epochs_);
+  }
 }
 
 PointIndex::CutPtr PointIndex::MakeCut() {
@@ -476,6 +491,12 @@ CheckpointPolicy::Observed PointIndex::Observe() const {
     observed.unindexed_vector_count += stats.unindexed_vector_count;
   }
   return observed;
+}
+
+bool PointIndex::HasOversizedCheckpoint() const {
+  return std::any_of(fields_.begin(), fields_.end(), [](const Field& field) {
+    return field.index->Stats().has_oversized_checkpoint;
+  });
 }
 
 uint64_t PointIndex::MemoryBytes() const {

@@ -21,8 +21,15 @@
 #include "shard/named_index.h"
 #include "shard/read_epochs.h"
 #include "shard/schema.h"
+#include "shard/stored_vectors.h"
 
 namespace vectron::shard {
+
+// What the indexes of a shard use from their environment. Both must outlive them.
+struct IndexResources {
+  const storage::Database* database = nullptr;  // The store's. Holds the `on_disk` vectors.
+  MemoryLimit* memory = nullptr;                // Null means unlimited.
+};
 
 // A shard's vector indexes (one per named vector), addressed by point id instead of slot.
 //
@@ -67,9 +74,9 @@ class PointIndex {
   // --- writer ---
 
   bool Contains(const PointId& id) const;
-  // Reserves disk space for the vectors of `count` points, so that inserting them cannot run out of
-  // space. Returns DISK_FULL on failure.
-  Status ReserveDiskSpace(size_t count);
+  // Keeps the point's `on_disk` vectors readable for concurrent searches. Call before changing them
+  // in the store or moving them in the index, and call Reclaim between writes to the store.
+  void RetainVectors(const PointId& id);
   // Replaces the point's vectors, which must match the schema. For each named vector, a concurrent
   // search finds the old value, the new value or both. `observer` may be null.
   Status Set(const PointId& id, std::span<const NamedVector> vectors,
@@ -86,7 +93,8 @@ class PointIndex {
   // Moves one of the point's vectors to the lowest free slot. `vector` is its current value.
   Status Relocate(size_t number, const PointId& id, VectorView vector, SlotObserver* observer);
   void Reserve(size_t number, size_t count) { fields_[number].ids->Reserve(count); }
-  // Frees retired ids that no reader can still see. Cheap if there are none.
+  // Frees the retired ids and retained vectors that no reader can still see. Cheap if there are
+  // none. The index must be up to date with the store.
   void Reclaim();
   CutPtr MakeCut();
 
@@ -145,6 +153,8 @@ class PointIndex {
   std::optional<RebuildProgress> rebuild_progress() const;
   // Returns totals over all named vectors. change_count starts at 0 in Create and Load.
   CheckpointPolicy::Observed Observe() const;
+  // Whether a new checkpoint would be much smaller than the one that Load read.
+  bool HasOversizedCheckpoint() const;
   // Returns the memory that the indexes of all vectors use.
   uint64_t MemoryBytes() const;
   // Writes and syncs the checkpoint files in the existing directory `dir`. Returns their names.
@@ -153,9 +163,15 @@ class PointIndex {
 
  private:
   struct Field {
-    // Both are shared with the indexes that Derive returns.
+    // All are shared with the indexes that Derive returns.
     std::shared_ptr<NamedIndex> index;
     std::shared_ptr<IdTable> ids = std::make_shared<IdTable>();
+    std::shared_ptr<StoredVectors> stored;  // Null unless the vector is on disk.
+  };
+  struct PooledSlot {
+    size_t number;
+    index::Slot slot;
+    uint64_t label;
   };
   struct Rebuild {
     size_t number = 0;
@@ -165,6 +181,11 @@ class PointIndex {
 
   PointIndex(const Schema& schema, ReadEpochs* epochs) : schema_(schema), epochs_(epochs) {}
 
+  // Returns a field for vector `number` that is loaded from `path`, or empty if that is empty.
+  StatusOr<Field> MakeField(size_t number, const VectorConfig& config,
+                            const IndexResources& resources, const std::string& path = "") const;
+  // Loads the key pool from `path`, and enters the points with pooled ids into the id tables.
+  Status LoadPooledIds(const std::string& path, std::span<const PooledSlot> pooled);
   index::Slot FindSlot(const Field& field, const PointId& id, uint32_t hash) const;
   bool LabelLess(uint64_t a, uint64_t b) const;
   // Configures `options` to break ties by id and to start after `after`, if that is not null.

@@ -356,9 +356,9 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
   }
   turn_work_ += stage.work_used();
   Status status = results.status();
-  // Reserve space first, because the index update must not fail once the store is written.
-  if (status.ok()) status = ReserveDiskSpace(state, stage);
+  // Check first, because the index update must not fail once the store is written.
   if (status.ok()) status = CheckSparseMemory(state, stage);
+  if (status.ok()) status = RetainVectors(state, stage);
   if (status.ok()) {
     state.store_visible_max.store(stage.state().applied().value(), std::memory_order_release);
     status = state.store->database().Write(stage.batch());
@@ -433,13 +433,12 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
   return results;
 }
 
-Status Shard::ReserveDiskSpace(ShardState& state, const WriteStage& stage) {
-  size_t count = 0;
-  VECTRON_RETURN_IF_ERROR(stage.ForEachChange([&](const WriteStage::Change& change) {
-    count += change.exists && change.vectors_changed ? 1 : 0;
+Status Shard::RetainVectors(ShardState& state, const WriteStage& stage) {
+  state.index->Reclaim();
+  return stage.ForEachChange([&](const WriteStage::Change& change) {
+    if (change.vectors_changed) state.index->RetainVectors(change.id);
     return OkStatus();
-  }));
-  return count == 0 ? OkStatus() : state.index->ReserveDiskSpace(count);
+  });
 }
 
 // A leader checks this for the voters that it can reach, but not for a replica that catches up
@@ -605,7 +604,7 @@ Status Shard::UnloadIndex() {
                                               environment_.clock->Now());
     VECTRON_ASSIGN_OR_RETURN(empty->index,
                              PointIndex::Create(old->store->schema(), states_.epochs(),
-                                                {old->path, environment_.memory}));
+                                                {&old->store->database(), environment_.memory}));
     empty->Publish(old->store_state);
     empty->index_applied = old->index_applied.load();
     // Keeps reads, writes and checkpoints away from the empty index.

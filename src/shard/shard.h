@@ -247,8 +247,8 @@ class Shard : public consensus::StateMachine {
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage,
       DescriptionPtr* needed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
-  // Reserves disk space for the vectors that `stage` adds to the index.
-  static Status ReserveDiskSpace(ShardState& state, const WriteStage& stage);
+  // Keeps the `on_disk` vectors that `stage` replaces readable for concurrent searches.
+  static Status RetainVectors(ShardState& state, const WriteStage& stage);
   // Returns MEMORY_FULL if the sparse vectors in `stage` would take the process over its limit.
   Status CheckSparseMemory(const ShardState& state, const WriteStage& stage) const;
   Status ApplyToIndex(ShardState& state, const WriteStage& stage)

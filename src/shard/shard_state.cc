@@ -43,7 +43,8 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   state->serveable_from = stored.applied();
   state->Publish(stored);
   const TimePoint store_opened = environment.clock->Now();
-  VECTRON_RETURN_IF_ERROR(state->OpenIndex(epochs, {path, environment.memory}, store_opened));
+  VECTRON_RETURN_IF_ERROR(
+      state->OpenIndex(epochs, {&state->store->database(), environment.memory}, store_opened));
   state->restart_reservation.Observe(state->index->MemoryBytes());
   times.store = store_opened - times.begun;
   times.opened = environment.clock->Now();
@@ -151,7 +152,8 @@ Status ShardState::OpenIndex(ReadEpochs* epochs, const IndexResources& resources
   index = std::move(loaded->index);
   index_applied.store(loaded->applied.value());
   checkpoint_applied.store(loaded->applied.value());
-  checkpoint_policy.SetCheckpoint(index->Observe(), now);
+  // If the policy knows of no checkpoint, it replaces this one even if nothing changes.
+  if (!index->HasOversizedCheckpoint()) checkpoint_policy.SetCheckpoint(index->Observe(), now);
   return OkStatus();
 }
 

@@ -48,7 +48,7 @@ Status StateHolder::ChangeDescription(DescriptionPtr description, const ShardOpt
       environment.memory, environment.clock->Now());
   const Schema& schema = next->store->schema();
   VECTRON_ASSIGN_OR_RETURN(next->index,
-                           old->index->Derive(schema, {old->path, environment.memory}));
+                           old->index->Derive(schema, {&database, environment.memory}));
   StoreState stored = old->store_state;
   for (size_t number = 0; number < old->store->schema().size(); ++number) {
     if (old->store->schema().IsKeptIn(schema, number)) continue;

@@ -1,6 +1,15 @@
 #include <gtest/gtest.h>
 
+#include <atomic>
+#include <cmath>
+#include <filesystem>
+#include <fstream>
+#include <map>
+#include <thread>
+
+#include "base/atomic_file.h"
 #include "base/testing/file_size_limit.h"
+#include "shard/compaction.h"
 #include "shard/testing/shard_fixture.h"
 
 namespace vectron::shard {
@@ -8,63 +17,269 @@ namespace {
 
 class VectorsOnDiskTest : public ShardFixture {
  protected:
+  static constexpr uint32_t kDimension = 256;
+  static constexpr uint64_t kCount = 2500;  // More than an index caches.
+  static constexpr uint64_t kFloatBytes = kCount * kDimension * sizeof(float);
+
   VectorsOnDiskTest() {
-    options_.description.vectors[0].on_disk = true;
-    options_.description.vectors[0].dimension = 2048;  // 8 KiB
+    config().on_disk = true;
+    config().dimension = kDimension;
+    config().hnsw.m = 8;
+    config().hnsw.ef_construction = 16;
   }
 
+  VectorConfig& config() { return options_.description.vectors[0]; }
+  static PointId IdOf(uint64_t number) {
+    return number % 2 == 0 ? PointId(number) : PointId("id-" + std::to_string(number));
+  }
   UpsertPoints Points(uint64_t first, uint64_t count) {
     UpsertPoints op;
-    for (uint64_t id = first; id < first + count; ++id) {
-      op.points.push_back(MakePoint(PointId(id), &random_));
+    for (uint64_t number = first; number < first + count; ++number) {
+      std::vector<float> values(kDimension);
+      for (float& value : values) value = static_cast<float>(random_.Uniform());
+      op.points.push_back({IdOf(number), {{"", std::move(values)}}, ""});
     }
     return op;
+  }
+  static DeletePoints Deletion(uint64_t first, uint64_t count) {
+    DeletePoints op;
+    for (uint64_t number = first; number < first + count; ++number) op.ids.push_back(IdOf(number));
+    return op;
+  }
+  void StartFilled() {
+    Start();
+    ASSERT_TRUE(Write(Points(0, kCount)).ok());
+    LinkAll();
+  }
+  void Close() {
+    ASSERT_EQ(shard_->Close(), OkStatus());
+    Kill();
+  }
+  void Compact() {
+    std::atomic<bool> cancelled = false;
+    Compaction compaction(shard_.get(), &cancelled);
+    ASSERT_EQ(compaction.Run(), OkStatus());
+    ASSERT_EQ(compaction.Commit(), OkStatus());
+  }
+  static std::vector<std::filesystem::path> FilesIn(const std::string& dir) {
+    std::vector<std::filesystem::path> files;
+    for (const auto& entry : std::filesystem::recursive_directory_iterator(dir)) {
+      if (entry.is_regular_file()) files.push_back(entry.path());
+    }
+    return files;
+  }
+  static uint64_t BytesIn(const std::string& dir) {
+    uint64_t bytes = 0;
+    for (const auto& file : FilesIn(dir)) bytes += std::filesystem::file_size(file);
+    return bytes;
   }
 
   Random random_{3};
 };
 
+TEST_F(VectorsOnDiskTest, AreStoredOnceAndNotWrittenAtStartup) {
+  StartFilled();
+  Close();
+  EXPECT_LT(BytesIn(options_.dir), kFloatBytes * 3 / 2);
+  {
+    // Leaves room for the files that RocksDB writes when it opens.
+    const testing::ScopedFileSizeLimit limit(kFloatBytes / 16);
+    Start();
+    EXPECT_EQ(shard_->Stats().unindexed_vector_count, 0u);
+    ExpectEqualToModel();
+    Close();
+  }
+  EXPECT_LT(BytesIn(options_.dir), kFloatBytes * 3 / 2);
+}
+
 TEST_F(VectorsOnDiskTest, SurviveRestartWithAndWithoutCheckpoint) {
-  Start();
-  ASSERT_TRUE(Write(Points(0, 200)).ok());
+  StartFilled();
   ASSERT_TRUE(Write(Points(100, 50)).ok());
-  ASSERT_TRUE(Write(DeletePoints{{PointId(7), PointId(120)}}).ok());
+  ASSERT_TRUE(Write(Deletion(120, 60)).ok());
   ExpectEqualToModel();
   Kill();
   Start();
   ExpectEqualToModel();
+  LinkAll();
   MakeDurable();
   ASSERT_TRUE(Write(Points(190, 20)).ok());
-  Kill();
+  LosePower();
+  Start();
+  ExpectEqualToModel();
+  Close();
+  std::filesystem::remove_all(StateDir() + "/index");
   Start();
   ExpectEqualToModel();
 }
 
-// The index must accept whatever the store accepted, so its disk space is reserved first.
-TEST_F(VectorsOnDiskTest, WriteOnFullDiskChangesNothingAndIsAppliedLater) {
+// The checkpoint then refers to vectors that the store has replaced or deleted.
+TEST_F(VectorsOnDiskTest, RecoverWhenTheStoreIsAheadOfTheCheckpoint) {
   Start();
-  ASSERT_TRUE(Write(Points(0, 100)).ok());
-  {
-    const testing::ScopedFileSizeLimit full(1 << 20);
-    EXPECT_EQ(ReasonOf(Write(Points(50, 400)).status()), Reason::kDiskFull);
-    EXPECT_EQ(shard_->AppliedIndex(), LogIndex(1));
-    EXPECT_EQ(shard_->Stats().point_count, 100u);
-    EXPECT_EQ(ReasonOf(ApplyLog(2, 2).status()), Reason::kDiskFull);
+  const UpsertPoints original = Points(0, kCount);
+  ASSERT_TRUE(Write(original).ok());
+  shard_->DoIndexWork(kCount / 2);
+  MakeDurable();
+  const LogIndex checkpoint = last();
+  ASSERT_TRUE(Write(Points(kCount / 2 - 200, 400)).ok());
+  ASSERT_TRUE(Write(Deletion(kCount - 200, 200)).ok());
+  ASSERT_TRUE(Write(Deletion(0, 100)).ok());
+  ASSERT_TRUE(Upsert({original.points.begin(), original.points.begin() + 50}).ok());
+  ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("flushes-the-store")).ok());
+  for (const bool links_before_replay : {false, true}) {
+    LosePower();
+    ASSERT_EQ(TryStart(), OkStatus());
+    ASSERT_EQ(shard_->AppliedIndex(), checkpoint);
+    ASSERT_EQ(shard_->StoredIndex(), last());
+    if (links_before_replay) LinkAll();
+    Replay();
+    LinkAll();
+    ExpectEqualToModel();
   }
-  const auto applied = ApplyLog(2, 2);
-  ASSERT_TRUE(applied.ok()) << applied.status();
-  EXPECT_TRUE(applied->front().ok());
+}
+
+TEST_F(VectorsOnDiskTest, CheckpointWithACopyOfTheVectorsIsLoadedAndReplaced) {
+  // Earlier versions wrote the same checkpoint as for vectors in memory.
+  config().on_disk = false;
+  StartFilled();
+  ASSERT_TRUE(Write(Deletion(0, 100)).ok());
+  Close();
+  std::filesystem::rename(StateDir() + "/index", dir_.Join("old-index"));
+  std::filesystem::remove_all(options_.dir);
+  config().on_disk = true;
+  Start();
+  Close();
+  std::filesystem::remove_all(StateDir() + "/index");
+  std::filesystem::rename(dir_.Join("old-index"), StateDir() + "/index");
+  ASSERT_GT(BytesIn(options_.dir), kFloatBytes * 2);
+
+  Start();
+  EXPECT_EQ(shard_->Stats().unindexed_vector_count, 0u);
+  ExpectEqualToModel();
+  Close();
+  EXPECT_LT(BytesIn(options_.dir), kFloatBytes * 3 / 2);
+  Start();
   ExpectEqualToModel();
 }
 
-// Deletes free space, so they must not reserve any.
-TEST_F(VectorsOnDiskTest, PointsAreDeletedOnAFullDisk) {
+TEST_F(VectorsOnDiskTest, SnapshotCarriesTheGraphButOneCopyOfTheVectors) {
+  StartFilled();
+  ASSERT_TRUE(Write(Deletion(0, 100)).ok());
+  const std::string snapshot = dir_.Join("snapshot");
+  ASSERT_TRUE(shard_->SaveSnapshot(snapshot).ok());
+  EXPECT_LT(BytesIn(snapshot), kFloatBytes * 3 / 2);
+  ShardOptions options = options_;
+  options.dir = dir_.Join("follower");
+  const std::shared_ptr<Shard> follower = Shard::Open(options, Environment()).value();
+  ASSERT_EQ(follower->RestoreSnapshot(snapshot), OkStatus());
+  EXPECT_EQ(follower->Stats().unindexed_vector_count, 0u);
+  ExpectEqualToModel(*follower);
+}
+
+TEST_F(VectorsOnDiskTest, MoveToMemoryAndBackOnline) {
+  StartFilled();
+  std::vector<VectorConfig> wanted = options_.description.vectors;
+  for (const bool on_disk : {false, true}) {
+    wanted[0].on_disk = on_disk;
+    for (uint64_t step = 0; shard_->CountVectorsToRebuild(wanted) > 0; ++step) {
+      shard_->SyncVectorIndexes(wanted);
+      shard_->DoIndexWork(256);
+      if (step < 20) {
+        ASSERT_TRUE(Write(Points(step * 100, 5)).ok());
+      }
+    }
+    ExpectEqualToModel();
+    Close();
+    EXPECT_EQ(BytesIn(StateDir() + "/index") < kFloatBytes / 2, on_disk);
+    Start();
+    ExpectEqualToModel();
+  }
+}
+
+TEST_F(VectorsOnDiskTest, CompactionErasesAReplacedVector) {
+  StartFilled();
+  const UpsertPoints secret = Points(7, 1);
+  const std::string_view bytes(
+      reinterpret_cast<const char*>(secret.points[0].vectors[0].values.data()), 64);
+  const auto is_in_a_file = [&] {
+    for (const auto& file : FilesIn(options_.dir)) {
+      if (ReadWholeFile(file).value().value_or("").find(bytes) != std::string::npos) return true;
+    }
+    return false;
+  };
+  ASSERT_TRUE(Write(secret).ok());
+  MakeDurable();
+  ASSERT_TRUE(is_in_a_file());
+  {
+    // A running search makes the shard retain the replaced vector, and no later write releases it.
+    const auto search = shard_->compaction_dependencies().states->Enter();
+    ASSERT_TRUE(Write(Points(7, 1)).ok());
+  }
+  Compact();
+  EXPECT_FALSE(is_in_a_file());
+  ExpectEqualToModel();
+}
+
+// Each point's vectors all have the same distance from the query, so any other score is a misread.
+TEST_F(VectorsOnDiskTest, SearchesScoreExactlyDuringOverwritesAndCompaction) {
+  const auto length_of = [](uint64_t number) { return 1 + static_cast<float>(number) / kCount; };
+  std::map<PointId, float> lengths;
+  for (uint64_t number = 0; number < kCount; ++number) lengths[IdOf(number)] = length_of(number);
+  const auto write = [&](uint64_t first, uint64_t count) {
+    UpsertPoints op = Points(first, count);
+    for (Point& point : op.points) {
+      std::vector<float>& values = point.vectors[0].values;
+      double squares = 0;
+      for (const float value : values) squares += double{value} * value;
+      const auto scale = static_cast<float>(lengths.at(point.id) / std::sqrt(squares));
+      for (float& value : values) value *= scale;
+    }
+    ASSERT_TRUE(Write(op).ok());
+  };
   Start();
-  ASSERT_TRUE(Write(Points(0, 100)).ok());
+  write(0, kCount);
+  LinkAll();
+  std::atomic<bool> is_done = false;
+  std::thread writer([&] {
+    for (uint64_t round = 0; round < 20; ++round) {
+      write(round % 5 * 500, 500);
+      shard_->DoIndexWork(500);
+      if (round % 10 == 9) Compact();
+    }
+    is_done = true;
+  });
+  SearchQuery query{.vector = std::vector<float>(kDimension), .k = kCount};
+  query.params.set_exact(true);
+  while (!is_done && !HasFailure()) {
+    const auto hits = shard_->Search(query, {});
+    EXPECT_EQ(hits.status(), OkStatus());
+    if (!hits.ok()) break;
+    for (const ScoredRecord& hit : *hits) EXPECT_NEAR(hit.score, lengths.at(hit.record.id), 1e-5);
+  }
+  writer.join();
+}
+
+TEST_F(VectorsOnDiskTest, SearchDetectsACorruptVector) {
+  StartFilled();
+  Close();
+  for (const auto& path : FilesIn(StateDir() + "/store")) {
+    if (path.extension() != ".blob") continue;
+    std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
+    file.seekp(static_cast<std::streamoff>(std::filesystem::file_size(path) / 3));
+    file << std::string(100, 'x');
+  }
+  Start();
+  SearchQuery query{.vector = std::vector<float>(kDimension), .k = kCount};
+  query.params.set_exact(true);
+  EXPECT_EQ(ReasonOf(shard_->Search(query, {}).status()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(shard_->CorruptionStatus()), Reason::kCorruption);
+}
+
+TEST_F(VectorsOnDiskTest, RemainSearchableAndDeletableOnAFullDisk) {
+  StartFilled();
   const testing::ScopedFileSizeLimit full(1 << 16);
-  const auto deleted = Write(DeletePoints{{PointId(3)}});
-  EXPECT_TRUE(deleted.ok()) << deleted.status();
-  EXPECT_EQ(shard_->Stats().point_count, 99u);
+  ASSERT_TRUE(Write(Deletion(3, 1)).ok());
+  ASSERT_TRUE(Write(Points(50, 400)).ok());
+  ExpectEqualToModel();
 }
 
 }  // namespace

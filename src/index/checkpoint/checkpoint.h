@@ -26,7 +26,7 @@ struct LiveSlots {
 // Writes a checkpoint while the index continues to be updated. Vectors are saved exactly as of the
 // snapshot, and links as they are when the writer reaches them. Deleted nodes that are still in the
 // graph are included, so no repair is needed before the first search. The snapshot keeps its slots
-// from being freed.
+// from being freed. For an index with a VectorSource, codes are saved in place of the vectors.
 class CheckpointWriter {
  public:
   CheckpointWriter(const IndexCore& core, const LiveSlots& live_slots)
@@ -48,16 +48,19 @@ class CheckpointWriter {
   Status WriteRanges(File* file);
   Status WriteSlots(uint64_t first, uint64_t count, File* file);
   void CollectVectors(uint64_t first, uint64_t count);
+  void CollectRow(Slot slot);
   void CollectLinks(uint64_t first);
 
   const IndexCore& core_;
   const LiveSlots& live_slots_;
+  std::shared_ptr<const CodeSet> codes_;  // The generation that is saved, if any.
   Counts counts_;
   std::vector<uint64_t> linked_;  // One bit per slot that was linked when writing started.
   // Buffers for the block being assembled.
   std::vector<uint8_t> flags_;
   std::vector<uint64_t> labels_;
   std::vector<float> rows_;
+  std::vector<std::byte> code_rows_;
   std::vector<float> vector_;
   std::vector<Slot> links_;
   std::vector<std::byte> payload_;
@@ -78,6 +81,8 @@ class CheckpointReader {
   // The slots of deleted nodes and the empty slots, each in ascending order.
   const std::vector<Slot>& dead() const { return dead_; }
   const std::vector<Slot>& free() const { return free_; }
+  // Whether the file holds full vectors.
+  bool has_vectors() const { return has_vectors_; }
 
  private:
   struct Worker;
@@ -92,6 +97,7 @@ class CheckpointReader {
   Status ReadVectors(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   // Returns false if the vector is invalid.
   bool RestoreRow(Slot slot, const std::byte* row, bool bytes, Worker* worker);
+  void RestoreCodeRow(Slot slot, const std::byte* row);
   Status ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   void ReadList(Slot slot, int level, const std::byte* stored, std::vector<Slot>* list);
   uint64_t CheckDuplicates();
@@ -101,6 +107,8 @@ class CheckpointReader {
   IndexCore& core_;
   std::function<Status(uint64_t)> reserve_;
   uint64_t slot_count_ = 0;
+  bool has_vectors_ = false;
+  bool has_lossy_codes_ = false;
   std::unique_ptr<std::atomic<uint8_t>[]> flags_;  // SlotFlags and kSlotWeak, indexed by slot.
   std::vector<Slot> dead_;
   std::vector<Slot> free_;

@@ -108,6 +108,7 @@ Status CheckpointFile::ReadLayout() {
         break;
       case BlockType::kFloats:
       case BlockType::kBytes:
+      case BlockType::kCodes:
         VECTRON_RETURN_IF_ERROR(AddRun(block, &offset, slots));
         slots += block.header.slot_count;
         blocks += 2;

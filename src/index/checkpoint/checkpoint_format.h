@@ -8,8 +8,8 @@ namespace vectron::index {
 // Checkpoint file layout. All numbers are little-endian.
 // 1. CheckpointHeader.
 // 2. A kRanges block, if the vectors are quantized.
-// 3. For each run of slots, in ascending order and without gaps: a kFloats or kBytes block, then a
-//    kLinks block.
+// 3. For each run of slots, in ascending order and without gaps: a kFloats, kBytes or kCodes block,
+//    then a kLinks block.
 // 4. A kEnd block, which ends the file.
 
 static_assert(std::endian::native == std::endian::little);
@@ -43,6 +43,9 @@ enum class BlockType : uint32_t {
   // per upper layer.
   kLinks = 4,
   kEnd = 5,  // EndPayload
+  // Like kFloats, for an index with a VectorSource. In place of each vector: its 64-bit Fingerprint
+  // and, if there is a kRanges block, its code. Readers that predate this type reject the file.
+  kCodes = 6,
 };
 
 struct BlockHeader {
@@ -58,7 +61,9 @@ static_assert(sizeof(BlockHeader) == 48);
 
 struct RangesPrefix {
   uint64_t sample_count;
-  uint64_t integral;  // 0 or 1
+  uint32_t integral;  // 0 or 1
+  // 1 if a code in a kCodes block may be clipped or, despite `integral`, inexact.
+  uint32_t has_lossy_codes;
 };
 
 struct EndPayload {

@@ -59,7 +59,7 @@ Status CheckpointReader::Read(const std::string& path) {
     total.out_of_range_count += worker.out_of_range_count;
     total.indexed_vector_count += worker.indexed_vector_count;
   }
-  core_.codes.FinishRestore(total.present_count, total.out_of_range_count);
+  core_.codes.FinishRestore(total.present_count, total.out_of_range_count + has_lossy_codes_);
   const uint64_t lost_count = CheckDuplicates();
   const uint64_t live_count = RestoreSlotStates();
   core_.live_count.store(live_count);
@@ -80,6 +80,11 @@ Status CheckpointReader::ReserveSlots(const CheckpointFile& file) {
   VECTRON_RETURN_IF_ERROR(reserve_(slot_count_));
   for (const CheckpointFile::Run& run : file.runs()) {
     const BlockHeader& block = run.vectors.header;
+    if (block.type == BlockType::kCodes) {
+      if (core_.external != nullptr) continue;
+      return InvalidArgument("it was written for vectors on disk, and does not hold them");
+    }
+    has_vectors_ = true;
     if (block.type == BlockType::kBytes) continue;
     if (core_.vectors.KeepAsFloats(block.first_slot, block.slot_count)) continue;
     return MakeError(Reason::kOverloaded, fmt::format("out of memory for {} vectors", slot_count_));
@@ -128,6 +133,7 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   std::memcpy(range.data(), payload.data() + sizeof(prefix) + dimension * sizeof(float),
               dimension * sizeof(float));
   const bool integral = prefix.integral != 0;
+  has_lossy_codes_ = prefix.has_lossy_codes != 0;
   for (size_t d = 0; d < dimension; ++d) {
     const bool is_valid = integral
                               ? low[d] == 0 && range[d] == 255
@@ -188,7 +194,10 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
     present += flags[i] != 0;
   }
   const bool bytes = block.header.type == BlockType::kBytes;
-  const uint64_t row_bytes = core_.options.dimension * (bytes ? 1 : sizeof(float));
+  const bool codes = block.header.type == BlockType::kCodes;
+  const uint64_t code_bytes = core_.codes.current() != nullptr ? core_.options.dimension : 0;
+  const uint64_t row_bytes =
+      codes ? sizeof(uint64_t) + code_bytes : core_.options.dimension * (bytes ? 1 : sizeof(float));
   if (payload.size() - count != present * (sizeof(uint64_t) + row_bytes)) {
     return file.CorruptionError(block, "block size does not match the number of used slots");
   }
@@ -201,7 +210,9 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
     flags_[slot].store(flags[i], std::memory_order_relaxed);
     std::memcpy(&core_.labels[slot], label_at, sizeof(uint64_t));
     label_at += sizeof(uint64_t);
-    if (!RestoreRow(slot, row, bytes, worker)) {
+    if (codes) {
+      RestoreCodeRow(slot, row);
+    } else if (!RestoreRow(slot, row, bytes, worker)) {
       return file.CorruptionError(block, "invalid vector");
     }
     row += row_bytes;
@@ -223,6 +234,14 @@ bool CheckpointReader::RestoreRow(Slot slot, const std::byte* row, bool bytes, W
   if (!core_.space.Validate(worker->vector, "vector").ok()) return false;
   worker->out_of_range_count += core_.codes.RestoreCode(slot, worker->vector.data());
   return true;
+}
+
+void CheckpointReader::RestoreCodeRow(Slot slot, const std::byte* row) {
+  uint64_t fingerprint = 0;
+  std::memcpy(&fingerprint, row, sizeof(fingerprint));
+  core_.external->RestoreFingerprint(slot, fingerprint);
+  if (core_.codes.current() == nullptr) return;
+  core_.codes.RestoreSaved(slot, reinterpret_cast<const uint8_t*>(row + sizeof(fingerprint)));
 }
 
 Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run,

@@ -95,22 +95,22 @@ void CheckpointWriter::FindLinked() {
 Status CheckpointWriter::WriteRanges(File* file) {
   if (core_.options.quantization != Quantization::kSq8) return OkStatus();
   payload_.clear();
-  {
-    const EpochManager::Guard guard = core_.epochs.Enter();
-    const CodeSet* codes = core_.codes.current();
-    if (codes == nullptr) return OkStatus();
-    const RangesPrefix prefix{codes->sample_count, codes->quantizer.integral() ? 1u : 0u};
-    const size_t bytes = core_.options.dimension * sizeof(float);
-    Append(&payload_, &prefix, sizeof(prefix));
-    Append(&payload_, codes->quantizer.low().data(), bytes);
-    Append(&payload_, codes->quantizer.range().data(), bytes);
-  }
+  codes_ = core_.codes.Pin();
+  if (codes_ == nullptr) return OkStatus();
+  const Sq8Quantizer& quantizer = codes_->quantizer;
+  const bool is_lossy = codes_->has_clipped_codes || (quantizer.integral() && !codes_->lossless);
+  const RangesPrefix prefix{codes_->sample_count, quantizer.integral() ? 1u : 0u,
+                            core_.external != nullptr && is_lossy ? 1u : 0u};
+  const size_t bytes = core_.options.dimension * sizeof(float);
+  Append(&payload_, &prefix, sizeof(prefix));
+  Append(&payload_, quantizer.low().data(), bytes);
+  Append(&payload_, quantizer.range().data(), bytes);
+  if (core_.external == nullptr) codes_.reset();  // Loading encodes the vectors again.
   ++counts_.blocks;
   return file->WriteBlock(BlockType::kRanges, 0, 0, payload_.data(), payload_.size());
 }
 
 Status CheckpointWriter::WriteSlots(uint64_t first, uint64_t count, File* file) {
-  core_.vectors.ReadAhead(first, count);
   {
     const EpochManager::Guard guard = core_.epochs.Enter();
     CollectVectors(first, count);
@@ -119,8 +119,12 @@ Status CheckpointWriter::WriteSlots(uint64_t first, uint64_t count, File* file) 
   payload_.clear();
   Append(&payload_, flags_.data(), flags_.size());
   Append(&payload_, labels_.data(), labels_.size() * sizeof(uint64_t));
-  const bool bytes = FitsInBytes(rows_.data(), rows_.size());
-  if (bytes) {
+  BlockType type = BlockType::kFloats;
+  if (core_.external != nullptr) {
+    type = BlockType::kCodes;
+    Append(&payload_, code_rows_.data(), code_rows_.size());
+  } else if (FitsInBytes(rows_.data(), rows_.size())) {
+    type = BlockType::kBytes;
     const size_t start = payload_.size();
     payload_.resize(start + rows_.size());
     Narrow(rows_.data(), rows_.size(), reinterpret_cast<uint8_t*>(payload_.data() + start));
@@ -128,8 +132,7 @@ Status CheckpointWriter::WriteSlots(uint64_t first, uint64_t count, File* file) 
     Append(&payload_, rows_.data(), rows_.size() * sizeof(float));
   }
   counts_.blocks += 2;
-  VECTRON_RETURN_IF_ERROR(file->WriteBlock(bytes ? BlockType::kBytes : BlockType::kFloats, first,
-                                           count, payload_.data(), payload_.size()));
+  VECTRON_RETURN_IF_ERROR(file->WriteBlock(type, first, count, payload_.data(), payload_.size()));
   return file->WriteBlock(BlockType::kLinks, first, count, links_.data(),
                           links_.size() * sizeof(Slot));
 }
@@ -139,6 +142,7 @@ void CheckpointWriter::CollectVectors(uint64_t first, uint64_t count) {
   flags_.assign(count, 0);
   labels_.clear();
   rows_.clear();
+  code_rows_.clear();
   for (uint64_t i = 0; i < count; ++i) {
     const auto slot = static_cast<Slot>(first + i);
     const uint8_t state = core_.graph.State(slot);
@@ -149,12 +153,22 @@ void CheckpointWriter::CollectVectors(uint64_t first, uint64_t count) {
     flags_[i] = static_cast<uint8_t>(kSlotPresent | (live ? kSlotLive : 0) |
                                      (linked ? kSlotLinked : 0) | (duplicate ? kSlotDuplicate : 0));
     labels_.push_back(core_.labels[slot]);
-    const float* vector = core_.vectors.Vector(slot, &vector_);
-    rows_.insert(rows_.end(), vector, vector + vector_.size());
+    CollectRow(slot);
     ++counts_.present;
     counts_.live += live;
     counts_.linked += linked;
   }
+}
+
+void CheckpointWriter::CollectRow(Slot slot) {
+  if (core_.external == nullptr) {
+    const float* vector = core_.vectors.Vector(slot, &vector_);
+    rows_.insert(rows_.end(), vector, vector + vector_.size());
+    return;
+  }
+  const uint64_t fingerprint = core_.external->fingerprint(slot);
+  Append(&code_rows_, &fingerprint, sizeof(fingerprint));
+  if (codes_ != nullptr) Append(&code_rows_, codes_->Row(slot), core_.options.dimension);
 }
 
 void CheckpointWriter::CollectLinks(uint64_t first) {

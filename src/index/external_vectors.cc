@@ -1,0 +1,80 @@
+#include "index/external_vectors.h"
+
+#include <fmt/format.h>
+#include <xxhash.h>
+
+#include <algorithm>
+#include <cstring>
+
+namespace vectron::index {
+namespace {
+
+// Enough for an index that is too small to have codes, and for the candidates of one insertion.
+constexpr uint64_t kCacheLineCount = 1024;
+
+Status& ThreadReadError() {
+  thread_local Status error;
+  return error;
+}
+
+}  // namespace
+
+uint64_t Fingerprint(std::span<const float> vector) {
+  return std::max<uint64_t>(XXH3_64bits(vector.data(), vector.size_bytes()), 1);
+}
+
+ExternalVectors::ExternalVectors(size_t dimension, std::shared_ptr<const VectorSource> source,
+                                 Context context)
+    : dimension_(dimension),
+      source_(std::move(source)),
+      context_(std::move(context)),
+      cache_(RoundUp(sizeof(CacheLine) + dimension * sizeof(float), alignof(CacheLine))) {}
+
+bool ExternalVectors::Reserve(uint64_t count) {
+  return fingerprints_.Reserve(count) && cache_.Reserve(std::min(count, kCacheLineCount));
+}
+
+void ExternalVectors::Write(Slot slot, const float* vector) {
+  fingerprints_[slot] = Fingerprint({vector, dimension_});
+  FillCache(slot, vector);
+}
+
+void ExternalVectors::Read(Slot slot, float* vector) const {
+  if (!TryRead(slot, vector)) context_.approximate(slot, vector);
+}
+
+bool ExternalVectors::TryRead(Slot slot, float* vector) const {
+  if (ReadCache(slot, vector)) return true;
+  const std::optional<uint64_t> label = context_.live_label(slot);
+  const StatusOr<bool> found = source_->Read(label, fingerprints_[slot], {vector, dimension_});
+  if (found.value_or(false)) {
+    FillCache(slot, vector);
+    return true;
+  }
+  ThreadReadError().Update(found.status());
+  if (label.has_value()) {
+    ThreadReadError().Update(Internal(fmt::format("the vector of slot {} is not stored", slot)));
+  }
+  return false;
+}
+
+Status ExternalVectors::TakeError() { return std::exchange(ThreadReadError(), OkStatus()); }
+
+bool ExternalVectors::ReadCache(Slot slot, float* vector) const {
+  CacheLine* const line = cache_.At<CacheLine>(slot % kCacheLineCount);
+  if (line->is_busy.exchange(true, std::memory_order_acquire)) return false;
+  const bool is_hit = line->fingerprint != 0 && line->fingerprint == fingerprints_[slot];
+  if (is_hit) std::memcpy(vector, line + 1, dimension_ * sizeof(float));
+  line->is_busy.store(false, std::memory_order_release);
+  return is_hit;
+}
+
+void ExternalVectors::FillCache(Slot slot, const float* vector) const {
+  CacheLine* const line = cache_.At<CacheLine>(slot % kCacheLineCount);
+  if (line->is_busy.exchange(true, std::memory_order_acquire)) return;
+  line->fingerprint = fingerprints_[slot];
+  std::memcpy(static_cast<void*>(line + 1), vector, dimension_ * sizeof(float));
+  line->is_busy.store(false, std::memory_order_release);
+}
+
+}  // namespace vectron::index

@@ -1,0 +1,74 @@
+#pragma once
+
+#include <atomic>
+#include <cstddef>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <utility>
+
+#include "base/error.h"
+#include "index/memory/slab_array.h"
+#include "index/vector_index.h"
+#include "index/vector_source.h"
+
+namespace vectron::index {
+
+// The vectors of an index that has a VectorSource. Keeps a fingerprint per slot and a small cache,
+// and reads everything else from the source. A cache miss costs microseconds if the source has the
+// vector in memory, and a disk read otherwise, so graph traversals should use codes.
+//
+// A deleted node stays in the graph for longer than its vector stays in the source. Such a node
+// only guides traversals and is never a result, so it reads as an approximation.
+//
+// Thread safety: as for VectorStore. No method waits for another thread.
+class ExternalVectors {
+ public:
+  // What this class needs from the rest of the index. Called under the reader's epoch guard.
+  struct Context {
+    // Returns the label of the slot, or nullopt unless it holds a vector that is not deleted.
+    std::function<std::optional<uint64_t>(Slot slot)> live_label;
+    // Writes a finite substitute for a vector that cannot be read.
+    std::function<void(Slot slot, float* vector)> approximate;
+  };
+
+  ExternalVectors(size_t dimension, std::shared_ptr<const VectorSource> source, Context context);
+
+  // Makes slots [0, count) usable. Returns false if out of memory.
+  [[nodiscard]] bool Reserve(uint64_t count);
+  // Records that `slot` holds `vector`. Threads may write different slots concurrently.
+  void Write(Slot slot, const float* vector);
+  void RestoreFingerprint(Slot slot, uint64_t fingerprint) { fingerprints_[slot] = fingerprint; }
+  uint64_t fingerprint(Slot slot) const { return fingerprints_[slot]; }
+
+  // Copies the vector of `slot`, or else an approximation, to `vector`.
+  void Read(Slot slot, float* vector) const;
+  // Like Read, but returns false instead of approximating.
+  bool TryRead(Slot slot, float* vector) const;
+
+  // Distance computations cannot fail, so a failed read is approximated too, and reported here.
+  // Returns and clears the calling thread's first such error. An operation that promises exact
+  // results calls this before it starts and when it ends.
+  static Status TakeError();
+
+  uint64_t memory_bytes() const { return fingerprints_.memory_bytes() + cache_.memory_bytes(); }
+
+ private:
+  // An entry of the direct-mapped cache. The vector follows it in memory.
+  struct CacheLine {
+    std::atomic<bool> is_busy;  // A thread that finds it set bypasses the cache.
+    uint64_t fingerprint;       // 0 if empty.
+  };
+
+  bool ReadCache(Slot slot, float* vector) const;
+  void FillCache(Slot slot, const float* vector) const;
+
+  const size_t dimension_;
+  const std::shared_ptr<const VectorSource> source_;
+  const Context context_;
+  TypedSlabArray<uint64_t> fingerprints_;
+  SlabArray cache_;
+};
+
+}  // namespace vectron::index

@@ -1,0 +1,32 @@
+#include "index/index_core.h"
+
+#include <algorithm>
+
+namespace vectron::index {
+
+std::unique_ptr<ExternalVectors> IndexCore::MakeExternalVectors() const {
+  if (options.vector_source == nullptr) return nullptr;
+  return std::make_unique<ExternalVectors>(
+      options.dimension, options.vector_source,
+      ExternalVectors::Context{
+          .live_label = [this](Slot slot) -> std::optional<uint64_t> {
+            if ((graph.State(slot) & (Graph::kUsed | Graph::kDead)) != Graph::kUsed) return {};
+            return labels[slot];
+          },
+          .approximate = [this](Slot slot, float* vector) { Approximate(slot, vector); }});
+}
+
+void IndexCore::Approximate(Slot slot, float* vector) const {
+  if (const CodeSet* set = codes.current()) return set->quantizer.Decode(set->Row(slot), vector);
+  // The quantizer will be trained on this, so another vector is better than a constant.
+  constexpr uint64_t kTriesMax = 64;
+  const uint64_t count = SlotCount();
+  for (uint64_t i = 1; i < std::min(count, kTriesMax); ++i) {
+    const auto other =
+        static_cast<Slot>((slot + i * std::max<uint64_t>(count / kTriesMax, 1)) % count);
+    if (live.Test(other) && external->TryRead(other, vector)) return;
+  }
+  std::fill_n(vector, options.dimension, 0.0f);
+}
+
+}  // namespace vectron::index

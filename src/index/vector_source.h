@@ -1,0 +1,28 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+
+#include "base/error.h"
+
+namespace vectron::index {
+
+// Returns a hash of the vector's bits, which is never 0. It is stored in checkpoints.
+uint64_t Fingerprint(std::span<const float> vector);
+
+// Provides the full vectors of an index that does not store them itself (ADR 70). Thread-safe.
+//
+// A vector must be readable from before its Put until it is deleted and the searches that were
+// running then have finished. After that, the index does without it.
+class VectorSource {
+ public:
+  virtual ~VectorSource() = default;
+
+  // Fills `vector` with the vector that has this fingerprint, or returns false if it no longer
+  // exists. `label` is the one that it was put with, or nullopt if it has been deleted.
+  virtual StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
+                              std::span<float> vector) const = 0;
+};
+
+}  // namespace vectron::index

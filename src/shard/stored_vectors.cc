@@ -1,0 +1,69 @@
+#include "shard/stored_vectors.h"
+
+#include <cstring>
+
+#include "shard/record.h"
+#include "shard/store.h"
+
+namespace vectron::shard {
+
+std::string StoredVectors::KeyOf(const PointId& id) const { return VectorKey(number_, id.Key()); }
+
+StatusOr<bool> StoredVectors::Read(std::optional<uint64_t> label, uint64_t fingerprint,
+                                   std::span<float> vector) const {
+  if (label.has_value()) {
+    VECTRON_ASSIGN_OR_RETURN(const bool is_current,
+                             ReadAt(KeyOf(keys_->Resolve(*label)), nullptr, fingerprint, vector));
+    if (is_current) return true;
+  }
+  // Retain precedes the write, so a vector that the read above has just missed is listed by now.
+  Retained retained;
+  {
+    MutexLock lock(mutex_);
+    const auto it = retained_.find(fingerprint);
+    if (it == retained_.end()) return false;
+    retained = it->second;
+  }
+  return ReadAt(retained.key, retained.snapshot.get(), fingerprint, vector);
+}
+
+StatusOr<bool> StoredVectors::ReadAt(const std::string& key, const storage::Snapshot* snapshot,
+                                     uint64_t fingerprint, std::span<float> vector) const {
+  storage::PinnedValue value;
+  VECTRON_ASSIGN_OR_RETURN(const bool found,
+                           database_.Get(Store::kVectors, key, &value, {.snapshot = snapshot}));
+  if (!found || value.size() != vector.size_bytes()) return false;
+  std::memcpy(vector.data(), value.data(), value.size());
+  return index::Fingerprint(vector) == fingerprint;
+}
+
+void StoredVectors::Retain(const PointId& id, uint64_t fingerprint) {
+  if (open_.snapshot == nullptr) open_.snapshot = database_.NewSnapshot();
+  open_.fingerprints.push_back(fingerprint);
+  Retained retained{KeyOf(id), open_.snapshot};
+  MutexLock lock(mutex_);
+  retained_.insert_or_assign(fingerprint, std::move(retained));
+}
+
+void StoredVectors::Reclaim(ReadEpochs& epochs) {
+  if (open_.snapshot != nullptr) {
+    open_.epoch = epochs.Epoch();
+    closed_.push_back(std::exchange(open_, {}));
+  }
+  if (closed_.empty()) return;
+  // Advance twice, so that a shard without readers keeps no snapshot.
+  epochs.TryAdvance();
+  const uint64_t epoch = epochs.TryAdvance();
+  for (; !closed_.empty() && closed_.front().epoch + 2 <= epoch; closed_.pop_front()) {
+    const Batch& batch = closed_.front();
+    MutexLock lock(mutex_);
+    for (const uint64_t fingerprint : batch.fingerprints) {
+      // A later batch may have retained an equal vector.
+      const auto it = retained_.find(fingerprint);
+      if (it != retained_.end() && it->second.snapshot == batch.snapshot) retained_.erase(it);
+    }
+    if (retained_.empty()) retained_.rehash(0);
+  }
+}
+
+}  // namespace vectron::shard

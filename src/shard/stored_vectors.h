@@ -1,0 +1,84 @@
+#pragma once
+
+#include <absl/container/flat_hash_map.h>
+
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "base/error.h"
+#include "base/mutex.h"
+#include "index/vector_source.h"
+#include "model/point.h"
+#include "shard/key_pool.h"
+#include "shard/read_epochs.h"
+
+namespace vectron::storage {
+class Database;
+class Snapshot;
+}  // namespace vectron::storage
+
+namespace vectron::shard {
+
+// Lets the index of an `on_disk` vector read the full vectors from the store, which has the only
+// copy (ADR 70).
+//
+// A write changes the store before the index, and a search may still rescore a vector after the
+// index has deleted it. The writer therefore retains each vector that it is about to replace, by
+// means of a store snapshot, until those searches have finished.
+//
+// Thread safety: Retain and Reclaim belong to the writer. Any other thread may call Read while it
+// holds a ReadEpochs::Guard.
+class StoredVectors final : public index::VectorSource {
+ public:
+  // Serves vector `number` of `database`, which must outlive this object. `keys` resolves labels.
+  StoredVectors(const storage::Database* database, size_t number,
+                std::shared_ptr<const KeyPool> keys)
+      : database_(*database), number_(number), keys_(std::move(keys)) {}
+
+  StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
+                      std::span<float> vector) const override;
+
+  // Keeps the stored vector of point `id`, which has this fingerprint, readable. All calls between
+  // two calls to Reclaim share a snapshot, so they must precede any write of these vectors.
+  void Retain(const PointId& id, uint64_t fingerprint);
+  // Releases the retained vectors that no reader can need any more. The index must have deleted
+  // those that the store no longer has.
+  void Reclaim(ReadEpochs& epochs);
+
+ private:
+  using SnapshotPtr = std::shared_ptr<const storage::Snapshot>;
+  struct Retained {
+    std::string key;
+    SnapshotPtr snapshot;
+  };
+  struct Batch {
+    SnapshotPtr snapshot;
+    std::vector<uint64_t> fingerprints;
+    uint64_t epoch = 0;  // In which the index had deleted the vectors.
+  };
+
+  std::string KeyOf(const PointId& id) const;
+  // Returns false unless `key` has a value with this fingerprint. `snapshot` may be null.
+  StatusOr<bool> ReadAt(const std::string& key, const storage::Snapshot* snapshot,
+                        uint64_t fingerprint, std::span<float> vector) const;
+
+  const storage::Database& database_;
+  const size_t number_;
+  const std::shared_ptr<const KeyPool> keys_;
+
+  // Used only by the writer.
+  Batch open_;
+  std::deque<Batch> closed_;  // oldest first
+
+  mutable Mutex mutex_;
+  absl::flat_hash_map<uint64_t, Retained> retained_ ABSL_GUARDED_BY(mutex_);  // by fingerprint
+};
+
+}  // namespace vectron::shard
