@@ -1,0 +1,7 @@
+#!/usr/bin/env bash
+# Measures the disk space, memory, restart time and search latency of N x D synthetic vectors. Prints
+# a table and writes build/bench/footprint.json. PYTHON must have NumPy.
+#
+#   [PYTHON=build/venv/bin/python] bench/footprint.sh [--count N] [--dimension D] [--cgroup-mib MIB] [--binary build/release/vectron]
+set -euo pipefail
+exec "$(dirname "$0")/../scripts/run-tool" bench.footprint "$@"

@@ -1,0 +1,156 @@
+"""Measures the disk space, memory, restart time and search latency of one collection.
+
+The vectors are synthetic, so the results say nothing about recall.
+"""
+
+import argparse
+import contextlib
+import json
+import os
+import pathlib
+import time
+
+import numpy as np
+
+from vectron_tools import BUILD_DIR, vectron_process
+from vectron_tools.bench import reporting, rest
+
+COLLECTION = "/collections/bench"
+CHUNK_ROWS = 100_000  # Bounds the size of the input file.
+LATENT_DIMENSION = 32
+TIMEOUT_S = 24 * 3600
+
+
+def write_vectors(path, count, dimension, seed):
+    """Writes an .fvecs file of noisy vectors that, like embeddings, lie near a subspace."""
+    basis = np.random.default_rng(0).standard_normal((LATENT_DIMENSION, dimension), np.float32)
+    random = np.random.default_rng([1, seed])
+    rows = np.empty(count, [("size", "<i4"), ("values", "<f4", (dimension,))])
+    rows["size"] = dimension
+    rows["values"] = random.standard_normal((count, dimension), np.float32)
+    rows["values"] += random.standard_normal((count, LATENT_DIMENSION), np.float32) @ basis
+    with open(path, "ab") as file:
+        rows.tofile(file)
+
+
+@contextlib.contextmanager
+def memory_cgroup(mib):
+    """Yields a command prefix that limits a program's memory, including its page cache."""
+    if not mib:
+        yield []
+        return
+    root = pathlib.Path("/sys/fs/cgroup")
+    is_v2 = (root / "cgroup.controllers").exists()
+    group = (root if is_v2 else root / "memory") / f"vectron-bench-{os.getpid()}"
+    group.mkdir()
+    try:
+        (group / ("memory.max" if is_v2 else "memory.limit_in_bytes")).write_text(str(mib << 20))
+        yield ["sh", "-c", 'echo $$ > "$0" && exec "$@"', str(group / "cgroup.procs")]
+    finally:
+        group.rmdir()
+
+
+def files_in(directory):
+    return [path for path in directory.rglob("*") if path.is_file()]
+
+
+def evict_from_page_cache(directory):
+    for path in files_in(directory):
+        with open(path, "rb") as file:
+            os.fdatasync(file.fileno())
+            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def load(server, args, directory):
+    """Loads and indexes the vectors, and returns the number of seconds that took."""
+    vectors = {"size": args.dimension, "distance": "Cosine", "on_disk": not args.in_memory}
+    config = {"vectors": vectors, "shard_number": 1}
+    if args.quantization:
+        config["quantization_config"] = args.quantization
+    rest.Connection(server).call("PUT", COLLECTION, config)
+    path, seconds = directory / "base.fvecs", 0
+    for first in range(0, args.count, CHUNK_ROWS):
+        # Row numbers become ids, so the rows that are already loaded stay as a hole in the file.
+        with open(path, "wb") as file:
+            file.write(args.dimension.to_bytes(4, "little"))
+            file.truncate(first * 4 * (args.dimension + 1))
+        write_vectors(path, min(CHUNK_ROWS, args.count - first), args.dimension, 1 + first)
+        flags = ["--input", path, "--first-row", first, "--batch", 100, "--retry-seconds", 600]
+        begin = time.monotonic()
+        server.bench("ingest", *flags, "--wait-indexed", "--quiet", timeout_s=TIMEOUT_S)
+        seconds += time.monotonic() - begin
+        reporting.say(f"indexed {min(first + CHUNK_ROWS, args.count):,} vectors")
+    path.unlink()
+    return seconds
+
+
+def search(server, args, directory, seed):
+    """Returns the result of `vectron bench search` for queries that were not seen before."""
+    path = directory / f"queries-{seed}.fvecs"
+    write_vectors(path, args.queries, args.dimension, args.count + seed)
+    return server.bench("search", "--queries", path, "--quiet", timeout_s=TIMEOUT_S)
+
+
+def measure(args, directory):
+    data = directory / "data"
+    result = {"count": args.count, "dimension": args.dimension, "cgroup_mib": args.cgroup_mib}
+    with memory_cgroup(args.cgroup_mib) as launcher:
+        server = vectron_process.Server(
+            args.binary, data, directory / "server.log", launcher=launcher
+        )
+        try:
+            empty_bytes = server.start().memory_bytes("RssAnon")
+            result["load_s"] = load(server, args, directory)
+            # Compaction writes a checkpoint and truncates the Raft log, as time would.
+            server.client("admin", "compact", "--collection", "bench", timeout_s=TIMEOUT_S)
+            server.stop(TIMEOUT_S)
+            result["disk_bytes"] = sum(path.stat().st_blocks * 512 for path in files_in(data))
+            evict_from_page_cache(data)
+
+            begin = time.monotonic()
+            server.start(TIMEOUT_S)
+            _, response = server.http("POST", COLLECTION + "/points/count", {})
+            result["restart_s"] = time.monotonic() - begin
+            if response.get("result") != {"count": args.count}:
+                raise reporting.BenchFailed(f"after the restart, counting returned {response}")
+            result["restart_written_bytes"] = server.written_bytes()
+            result["memory_bytes"] = server.memory_bytes("RssAnon") - empty_bytes
+            result["first_searches"] = search(server, args, directory, 1)
+            result["later_searches"] = search(server, args, directory, 2)
+        finally:
+            server.kill9()
+    return result
+
+
+def table_rows(result):
+    ratio = result["disk_bytes"] / (result["count"] * result["dimension"] * 4)
+    rows = [
+        ("load and index", f"{result['load_s']:.0f} s"),
+        ("disk / raw floats", f"{ratio:.2f}"),
+        ("memory per vector", f"{result['memory_bytes'] / result['count']:,.0f} bytes"),
+        ("restart, cold page cache", f"{result['restart_s']:.1f} s"),
+        ("written by the restart", f"{result['restart_written_bytes'] / 2**20:.1f} MiB"),
+    ]
+    for name in ("first", "later"):
+        latency = result[f"{name}_searches"]["latency_us"]
+        value = f"{latency['p50'] / 1000:.1f} / {latency['p99'] / 1000:.1f} ms"
+        rows.append((f"{name} searches, p50 / p99", value))
+    return [(label, value, "", None) for label, value in rows]
+
+
+def main(argv=None):
+    parser = argparse.ArgumentParser(description=__doc__)
+    parser.add_argument("--count", type=int, default=100_000)
+    parser.add_argument("--dimension", type=int, default=1536)
+    parser.add_argument("--queries", type=int, default=1000)
+    parser.add_argument("--quantization", type=json.loads, help="a quantization_config, as JSON")
+    parser.add_argument("--in-memory", action="store_true", help="do not set on_disk")
+    parser.add_argument("--cgroup-mib", type=int, help="limit the server's memory; needs root")
+    parser.add_argument("--binary", type=pathlib.Path, default=BUILD_DIR / "release" / "vectron")
+    parser.add_argument("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "footprint.json")
+    args = parser.parse_args(argv)
+    reporting.report("footprint", args.out, lambda directory: measure(args, directory), table_rows)
+
+
+if __name__ == "__main__":
+    main()

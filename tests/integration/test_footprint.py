@@ -1,0 +1,14 @@
+"""The footprint benchmark, at a size that takes seconds."""
+
+import json
+
+from vectron_tools.bench import footprint
+
+
+def test_restart_does_not_rewrite_on_disk_vectors(binary, tmp_path, monkeypatch):
+    monkeypatch.setattr(footprint, "CHUNK_ROWS", 1500)
+    count, dimension, out = 2000, 768, tmp_path / "result.json"
+    flags = ["--count", count, "--dimension", dimension, "--queries", 10]
+    footprint.main(list(map(str, [*flags, "--binary", binary, "--out", out])))
+    result = json.loads(out.read_text())
+    assert result["restart_written_bytes"] < count * dimension * 4 / 2
