@@ -132,8 +132,8 @@ def table_rows(result):
         ("written by the restart", f"{result['restart_written_bytes'] / 2**20:.1f} MiB"),
     ]
     for name in ("first", "later"):
-        latency = result[f"{name}_searches"]["latency_us"]
-        value = f"{latency['p50'] / 1000:.1f} / {latency['p99'] / 1000:.1f} ms"
+        latency = result[f"{name}_searches"]["latency_ms"]
+        value = f"{latency['p50']:.1f} / {latency['p99']:.1f} ms"
         rows.append((f"{name} searches, p50 / p99", value))
     return [(label, value, "", None) for label, value in rows]
 
