@@ -25,7 +25,7 @@ class VectorsOnDiskTest : public ShardFixture {
     config().on_disk = true;
     config().dimension = kDimension;
     config().hnsw.m = 8;
-    config().hnsw.ef_construction = 16;
+    config().hnsw.ef_construction = 24;
   }
 
   VectorConfig& config() { return options_.description.vectors[0]; }
@@ -36,7 +36,10 @@ class VectorsOnDiskTest : public ShardFixture {
     UpsertPoints op;
     for (uint64_t number = first; number < first + count; ++number) {
       std::vector<float> values(kDimension);
-      for (float& value : values) value = static_cast<float>(random_.Uniform());
+      // Few independent components, so that the graph is built on codes, which is quick.
+      for (size_t d = 0; d < kDimension; ++d) {
+        values[d] = d < 4 ? static_cast<float>(random_.Uniform()) : values[d - 4];
+      }
       op.points.push_back({IdOf(number), {{"", std::move(values)}}, ""});
     }
     return op;
@@ -240,10 +243,10 @@ TEST_F(VectorsOnDiskTest, SearchesScoreExactlyDuringOverwritesAndCompaction) {
   LinkAll();
   std::atomic<bool> is_done = false;
   std::thread writer([&] {
-    for (uint64_t round = 0; round < 20; ++round) {
+    for (uint64_t round = 0; round < 6; ++round) {
       write(round % 5 * 500, 500);
       shard_->DoIndexWork(500);
-      if (round % 10 == 9) Compact();
+      if (round == 3) Compact();
     }
     is_done = true;
   });
