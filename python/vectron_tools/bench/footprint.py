@@ -88,7 +88,7 @@ def search(server, args, directory, seed):
     """Returns the result of `vectron bench search` for queries that were not seen before."""
     path = directory / f"queries-{seed}.fvecs"
     write_vectors(path, args.queries, args.dimension, args.count + seed)
-    return server.bench("search", "--queries", path, "--quiet", timeout_s=TIMEOUT_S)
+    return server.bench("search", "--queries", path, "--quiet", timeout_s=TIMEOUT_S)["runs"][0]
 
 
 def measure(args, directory):
