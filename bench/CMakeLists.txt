@@ -13,6 +13,10 @@ target_link_libraries(bench_common PUBLIC vectron_model vectron_index)
 add_executable(filter_bench filter_bench.cc filter_sets.cc)
 target_link_libraries(filter_bench PRIVATE bench_common CLI11::CLI11 roaring::roaring)
 
+# Accuracy and memory of each quantization.
+add_executable(quantization_bench quantization_bench.cc)
+target_link_libraries(quantization_bench PRIVATE bench_common CLI11::CLI11)
+
 # Benchmarks that use hnswlib as a baseline. It selects its instruction set at compile time.
 find_path(HNSWLIB_INCLUDE_DIR hnswlib/hnswlib.h)
 if(HNSWLIB_INCLUDE_DIR)

@@ -30,6 +30,8 @@ vectron_library(vectron_index
     multi/multi_index.cc
     dot_product_scale.cc
     quantizer.cc
+    rabitq_quantizer.cc
+    random_rotation.cc
     search/rounding_error_model.cc
     search/example_search.cc
     search/full_scan.cc

@@ -16,8 +16,9 @@ namespace vectron::index {
 //
 // Until there are enough vectors to train on, there are no codes and graph searches use floats. A
 // graph builder thread then trains the quantizer. It is retrained each time the index grows
-// fourfold (until the sample reaches its maximum size), when too many components fall outside the
-// trained ranges, and when searches often fall back to floats and retraining may help.
+// fourfold (until the sample reaches its maximum size), when too many new vectors lie outside the
+// trained ranges or far from the trained centroid, and when searches often fall back to floats and
+// retraining may help.
 //
 // Training builds a new generation of codes while searches and puts continue. New operations use it
 // once it is complete. The old generation is kept up to date until its last user has finished.
@@ -29,8 +30,9 @@ namespace vectron::index {
 // and current() while holding an epoch guard.
 class CodeStore {
  public:
-  CodeStore(const VectorSpace& space, const Graph& graph, EpochManager& epochs,
-            const std::atomic<uint64_t>& slot_count, MemoryLimit* memory);
+  // `quantization` must be the result of EffectiveQuantization.
+  CodeStore(Quantization quantization, const VectorSpace& space, const Graph& graph,
+            EpochManager& epochs, const std::atomic<uint64_t>& slot_count, MemoryLimit* memory);
 
   // Returns nullptr until the quantizer has been trained.
   const CodeSet* current() const { return current_.load(std::memory_order_acquire); }
@@ -55,12 +57,13 @@ class CodeStore {
   // 2. Any number of threads restore the codes (a no-op without a quantizer). RestoreCode encodes a
   //    vector and returns its number of out-of-range components. RestoreExact copies byte values
   //    directly, or returns false if the quantizer is not integral. RestoreSaved copies a code
-  //    that a checkpoint holds, and requires a quantizer.
+  //    that a checkpoint holds, or returns false if it is invalid. It requires a quantizer.
   // 3. FinishRestore records the totals.
-  [[nodiscard]] bool Restore(Sq8Quantizer quantizer, uint64_t sample_count, uint64_t slots);
+  [[nodiscard]] bool Restore(std::unique_ptr<const Quantizer> quantizer, uint64_t sample_count,
+                             uint64_t slots);
   size_t RestoreCode(Slot slot, const float* vector);
   bool RestoreExact(Slot slot, const uint8_t* values);
-  void RestoreSaved(Slot slot, const uint8_t* saved);
+  bool RestoreSaved(Slot slot, const uint8_t* saved);
   void FinishRestore(uint64_t encoded_count, uint64_t out_of_range_count);
 
   // Trains the quantizer if necessary. If another thread is already training, returns immediately
@@ -85,6 +88,9 @@ class CodeStore {
   bool IsDue(uint64_t live_count) const;
   void Train(uint64_t live_count);
   std::vector<Slot> SampleSlots() const;
+  std::unique_ptr<const Quantizer> TrainOn(const std::vector<Slot>& sample) const;
+  // Whether a vector outside the trained ranges makes the codes unusable.
+  bool MustCoverAllVectors() const;
   // Returns the number of out-of-range components.
   size_t EncodeRow(CodeSet& set, Slot slot, const float* vector) const;
   void EncodeInto(CodeSet& set, Slot slot, const float* vector) const;
@@ -92,6 +98,7 @@ class CodeStore {
   void EncodeAll(CodeSet& set, uint64_t slots) const;
   void DropUnused() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
+  const Quantization quantization_;
   const VectorSpace& space_;
   const Graph& graph_;
   EpochManager& epochs_;

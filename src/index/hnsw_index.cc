@@ -84,7 +84,7 @@ Status ValidateOptions(const IndexOptions& options) {
   if (std::find(std::begin(kMetrics), std::end(kMetrics), options.metric) == std::end(kMetrics)) {
     return InvalidArgument("unknown metric");
   }
-  if (options.quantization != Quantization::kNone && options.quantization != Quantization::kSq8) {
+  if (QuantizationName(options.quantization) == "unknown") {
     return InvalidArgument("unknown quantization");
   }
   return OkStatus();
@@ -244,7 +244,7 @@ void HnswIndex::Delete(Slot slot) {
 size_t HnswIndex::LinkPending(size_t count_max) {
   // Fast path for empty shards, which are common and polled often.
   if (core_.SlotCount() == 0) return 0;
-  if (core_.options.quantization == Quantization::kSq8 && core_.unindexed.length() > 0) {
+  if (core_.options.quantization != Quantization::kNone && core_.unindexed.length() > 0) {
     core_.codes.TrainIfDue(core_.live_count.load(std::memory_order_relaxed));
   }
   ThreadScratch<LinkScratch> scratch;

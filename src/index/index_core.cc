@@ -17,7 +17,7 @@ std::unique_ptr<ExternalVectors> IndexCore::MakeExternalVectors() const {
 }
 
 void IndexCore::Approximate(Slot slot, float* vector) const {
-  if (const CodeSet* set = codes.current()) return set->quantizer.Decode(set->Row(slot), vector);
+  if (const CodeSet* set = codes.current()) return set->quantizer->Decode(set->Row(slot), vector);
   // The quantizer will be trained on this, so another vector is better than a constant.
   constexpr uint64_t kTriesMax = 64;
   const uint64_t count = SlotCount();

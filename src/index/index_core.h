@@ -27,46 +27,49 @@ struct IndexCore {
   IndexCore(const IndexOptions& index_options, const Kernels& kernels)
       : options(index_options),
         external(MakeExternalVectors()),
-        vectors(options.dimension, options.quantization == Quantization::kSq8, epochs,
+        vectors(options.dimension, options.quantization != Quantization::kNone, epochs,
                 external.get()),
         space(options.metric, vectors, kernels),
         graph(options.m, options.seed),
-        codes(space, graph, epochs, slot_count, options.memory),
+        codes(EffectiveQuantization(options.quantization, options.metric, options.dimension), space,
+              graph, epochs, slot_count, options.memory),
         unindexed(epochs) {}
 
   // Returns a scorer for searching. A search checks the quantization error and can fall back to
   // floats.
   Scorer MakeScorer() const {
-    return MakeScorerIf([](const FallbackTracker& fallback_tracker) {
-      return fallback_tracker.ShouldTryCodes(0.5);
-    });
+    return MakeScorerIf(
+        [](const CodeSet& set) { return set.fallback_tracker.ShouldTryCodes(0.5); });
   }
   // Returns a scorer for graph construction, which can also fall back to floats. Neighbors must not
   // be selected with codes that cannot distinguish them.
   Scorer MakeLinkScorer() const {
-    return MakeScorerIf([](const FallbackTracker& fallback_tracker) {
-      return fallback_tracker.ShouldTryCodes(kBuildFallbackRateMax);
+    return MakeScorerIf([](const CodeSet& set) {
+      return set.fallback_tracker.ShouldTryCodes(BuildFallbackRateMax(set));
     });
   }
   // Returns a scorer for link repair, which has no fallback.
   Scorer MakeRepairScorer() const {
-    return MakeScorerIf([](const FallbackTracker& fallback_tracker) {
-      return fallback_tracker.fallback_rate() <= kBuildFallbackRateMax;
+    return MakeScorerIf([](const CodeSet& set) {
+      return set.fallback_tracker.fallback_rate() <= BuildFallbackRateMax(set);
     });
   }
-  // Returns a scorer that uses codes if they exist, none is clipped, and `predicate` approves their
-  // fallback rate. Otherwise the scorer uses floats.
+  // Returns a scorer that uses codes if they exist, none is clipped, and `predicate` approves them.
+  // Otherwise the scorer uses floats.
   template <typename Accepts>
   Scorer MakeScorerIf(Accepts&& predicate) const {
-    const CodeSet* set = options.quantization == Quantization::kSq8 ? codes.current() : nullptr;
+    const CodeSet* set = codes.current();
     const bool use = set != nullptr && !set->has_clipped_codes.load(std::memory_order_relaxed) &&
-                     predicate(set->fallback_tracker);
+                     predicate(*set);
     return Scorer(space, use ? set : nullptr);
   }
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
-  // Maximum fallback rate at which codes are used to modify the graph.
-  static constexpr double kBuildFallbackRateMax = 0.02;
+  // Maximum fallback rate at which codes are used to modify the graph. Low-bit codes are chosen
+  // to keep the full vectors out of memory, so building on floats is a last resort for them.
+  static double BuildFallbackRateMax(const CodeSet& set) {
+    return set.rabitq != nullptr ? 0.25 : 0.02;
+  }
 
   const IndexOptions options;
   EpochManager epochs;

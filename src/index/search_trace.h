@@ -20,12 +20,17 @@ class SearchTrace {
   const char* plan() const { return plan_; }
   // Returns the number of vectors or codes that queries were compared with.
   uint64_t compared_count() const { return compared_count_; }
+  // Returns the number of full vectors that were read after a comparison with their codes.
+  uint64_t rescored_count() const { return rescored_count_; }
 
   static void SetPlan(const char* plan) {
     if (current_ != nullptr) current_->plan_ = plan;
   }
   static void AddCompared(uint64_t count) {
     if (current_ != nullptr) current_->compared_count_ += count;
+  }
+  static void AddRescored(uint64_t count) {
+    if (current_ != nullptr) current_->rescored_count_ += count;
   }
 
  private:
@@ -34,6 +39,7 @@ class SearchTrace {
   SearchTrace* const outer_;
   const char* plan_ = "";
   uint64_t compared_count_ = 0;
+  uint64_t rescored_count_ = 0;
 };
 
 }  // namespace vectron::index

@@ -55,6 +55,9 @@ inline constexpr uint32_t kMMin = 2;
 inline constexpr uint32_t kMMax = 256;
 inline constexpr uint32_t kEfConstructionMax = 10'000;
 
+// Returns the memory that the code of one vector takes, or 0 without quantization.
+size_t CodeBytes(Quantization requested, Metric metric, uint32_t dimension);
+
 // Converts a Hit's distance to the score shown to users. The conversion is monotonic, but different
 // distances may yield the same score.
 float ScoreOf(Metric metric, float distance);
@@ -63,7 +66,7 @@ struct Hit {
   Slot slot = kNoSlot;
   // The exact distance, computed from the f32 vectors. Smaller is nearer for every metric: it is
   // the distance for l2 and manhattan, 1 - similarity for cosine, and the negated inner product for
-  // dot.
+  // dot. It is an estimate only if SearchOptions::rescore is false.
   float distance = 0;
   // The label of the vector that `distance` was computed from. Looking it up by slot later would be
   // unsafe, because the slot may have been reused.
@@ -84,6 +87,15 @@ struct SearchOptions {
   uint32_t k = 10;     // >= 1
   uint32_t ef = 64;    // Beam width. Raised to k if smaller.
   bool exact = false;  // Scan every vector instead of searching the graph.
+
+  // Uses the full vectors throughout, as if there were no codes.
+  bool ignore_codes = false;
+  // A graph search on codes rescores at least this many times k candidates. The error bounds of the
+  // codes may add more.
+  float oversampling = 1;
+  // If false, a search on low-bit codes does not read the full vectors, and both ranks by and
+  // returns estimated distances. Has no effect on other searches, including exact ones.
+  bool rescore = true;
 
   // Restricts the results to slots that are in `filter_slots` (if not null) and for which `filter`
   // (if not empty) returns true.
@@ -124,7 +136,7 @@ struct IndexStats {
   // The part of memory_bytes that a graph search on codes does not touch (the full-precision
   // vectors).
   uint64_t cold_bytes = 0;
-  // Fraction of recent operations on 8-bit codes that were too inaccurate and were repeated on
+  // Fraction of recent operations on codes that were too inaccurate and were repeated on
   // floats. Above 0.5, most operations start on floats.
   double fallback_rate = 0;
   // The index has a VectorSource, but was loaded from a checkpoint with a copy of the vectors.

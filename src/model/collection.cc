@@ -117,7 +117,40 @@ std::string_view MetricName(Metric metric) {
 }
 
 std::string_view QuantizationName(Quantization value) {
-  return value == Quantization::kNone ? "none" : "sq8";
+  switch (value) {
+    case Quantization::kNone:
+      return "none";
+    case Quantization::kSq8:
+      return "sq8";
+    case Quantization::kRabitq1:
+      return "rabitq1";
+    case Quantization::kRabitq2:
+      return "rabitq2";
+    case Quantization::kRabitq4:
+      return "rabitq4";
+  }
+  return "unknown";
+}
+
+uint32_t BitsPerDimension(Quantization value) {
+  switch (value) {
+    case Quantization::kNone:
+      break;
+    case Quantization::kSq8:
+      return 8;
+    case Quantization::kRabitq1:
+      return 1;
+    case Quantization::kRabitq2:
+      return 2;
+    case Quantization::kRabitq4:
+      return 4;
+  }
+  return 32;
+}
+
+Quantization EffectiveQuantization(Quantization requested, Metric metric, uint32_t dimension) {
+  const bool suits_low_bits = metric != Metric::kManhattan && dimension > 64;
+  return IsLowBit(requested) && !suits_low_bits ? Quantization::kSq8 : requested;
 }
 
 StatusOr<Metric> MetricFromName(std::string_view name) {
@@ -128,10 +161,11 @@ StatusOr<Metric> MetricFromName(std::string_view name) {
 }
 
 StatusOr<Quantization> QuantizationFromName(std::string_view name) {
-  for (Quantization value : {Quantization::kNone, Quantization::kSq8}) {
+  for (Quantization value : kQuantizations) {
     if (name == QuantizationName(value)) return value;
   }
-  return InvalidArgument(fmt::format("quantization '{}' is not one of none, sq8", name));
+  return InvalidArgument(
+      fmt::format("quantization '{}' is not one of none, sq8, rabitq1, rabitq2, rabitq4", name));
 }
 
 Status ValidateCollectionName(std::string_view name) {

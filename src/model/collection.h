@@ -28,10 +28,25 @@ constexpr bool IsBetterScore(Metric metric, float a, float b) {
 enum class Quantization : uint8_t {
   kNone = 1,  // Graph search uses 32-bit floats.
   kSq8 = 2,   // Graph search uses 8-bit codes, followed by exact rescoring.
+  // Like kSq8, with RaBitQ codes of 1, 2 or 4 bits per dimension (ADR 69).
+  kRabitq1 = 3,
+  kRabitq2 = 4,
+  kRabitq4 = 5,
 };
+inline constexpr Quantization kQuantizations[] = {Quantization::kNone, Quantization::kSq8,
+                                                  Quantization::kRabitq1, Quantization::kRabitq2,
+                                                  Quantization::kRabitq4};
+
+// Returns the number of bits per dimension that graph search uses: 32, 8, 4, 2 or 1.
+uint32_t BitsPerDimension(Quantization value);
+inline bool IsLowBit(Quantization value) { return BitsPerDimension(value) < 8; }
+// Returns the quantization that an index uses when `requested` is configured. 8-bit codes replace
+// low-bit codes under manhattan, which those cannot estimate, and up to 64 dimensions, where an
+// 8-bit code fits in one cache line.
+Quantization EffectiveQuantization(Quantization requested, Metric metric, uint32_t dimension);
 
 std::string_view MetricName(Metric metric);             // "l2", "cosine", "dot", "manhattan"
-std::string_view QuantizationName(Quantization value);  // "none", "sq8"
+std::string_view QuantizationName(Quantization value);  // "none", "sq8", "rabitq1", ...
 // These fail with INVALID_ARGUMENT, listing the accepted values, if `name` is unknown.
 StatusOr<Metric> MetricFromName(std::string_view name);
 StatusOr<Quantization> QuantizationFromName(std::string_view name);

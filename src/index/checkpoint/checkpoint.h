@@ -97,7 +97,7 @@ class CheckpointReader {
   Status ReadVectors(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   // Returns false if the vector is invalid.
   bool RestoreRow(Slot slot, const std::byte* row, bool bytes, Worker* worker);
-  void RestoreCodeRow(Slot slot, const std::byte* row);
+  bool RestoreCodeRow(Slot slot, const std::byte* row);
   Status ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   void ReadList(Slot slot, int level, const std::byte* stored, std::vector<Slot>* list);
   uint64_t CheckDuplicates();

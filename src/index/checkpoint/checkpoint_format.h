@@ -34,7 +34,10 @@ struct CheckpointHeader {
 static_assert(sizeof(CheckpointHeader) == 56);
 
 enum class BlockType : uint32_t {
-  kRanges = 1,  // RangesPrefix, then `dimension` floats each for low and range.
+  // The quantizer: RangesPrefix, then for 8-bit codes `dimension` floats each for low and range,
+  // and
+  // for low-bit codes `dimension` floats for the centroid and one for the radius.
+  kRanges = 1,
   // One byte of SlotFlags per slot, then the 64-bit labels of the present slots, then their
   // vectors.
   kFloats = 2,

@@ -22,6 +22,34 @@ constexpr size_t kReadAhead = 6;
 // An in-memory flag that is stored alongside SlotFlags during loading.
 constexpr uint8_t kSlotWeak = 16;  // The node lost many of its links.
 
+// Returns the quantizer that the floats of a kRanges block describe, or null if they are invalid or
+// do not match the index options.
+std::unique_ptr<const Quantizer> ParseQuantizer(const IndexCore& core, std::vector<float> values,
+                                                bool integral) {
+  const Metric metric = core.options.metric;
+  const uint32_t dimension = core.options.dimension;
+  const Quantization kind = EffectiveQuantization(core.options.quantization, metric, dimension);
+  if (!std::all_of(values.begin(), values.end(), [](float x) { return std::isfinite(x); }))
+    return nullptr;
+  if (IsLowBit(kind)) {
+    const float radius = values.back();
+    values.pop_back();
+    if (values.size() != dimension || radius <= 0 || integral) return nullptr;
+    return std::make_unique<RabitqQuantizer>(metric, BitsPerDimension(kind), std::move(values),
+                                             radius, core.space.kernels());
+  }
+  if (kind != Quantization::kSq8 || values.size() != 2 * dimension ||
+      (integral && metric == Metric::kCosine))
+    return nullptr;
+  std::vector<float> range(values.begin() + dimension, values.end());
+  values.resize(dimension);
+  for (size_t d = 0; d < dimension; ++d) {
+    if (integral ? values[d] != 0 || range[d] != 255 : range[d] < 0) return nullptr;
+  }
+  return std::make_unique<Sq8Quantizer>(metric, std::move(values), std::move(range), integral,
+                                        core.space.kernels());
+}
+
 }  // namespace
 
 // Per-thread state, aligned to avoid false sharing.
@@ -120,31 +148,18 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   const CheckpointFile::Block& block = *file.ranges();
   std::vector<std::byte> payload;
   VECTRON_RETURN_IF_ERROR(file.ReadPayload(block, &payload));
-  const size_t dimension = core_.options.dimension;
   RangesPrefix prefix;
-  if (payload.size() != sizeof(prefix) + 2 * dimension * sizeof(float) ||
-      core_.options.quantization != Quantization::kSq8) {
-    return file.CorruptionError(block, "quantizer ranges do not match the index options");
-  }
-  std::memcpy(&prefix, payload.data(), sizeof(prefix));
-  std::vector<float> low(dimension);
-  std::vector<float> range(dimension);
-  std::memcpy(low.data(), payload.data() + sizeof(prefix), dimension * sizeof(float));
-  std::memcpy(range.data(), payload.data() + sizeof(prefix) + dimension * sizeof(float),
-              dimension * sizeof(float));
-  const bool integral = prefix.integral != 0;
-  has_lossy_codes_ = prefix.has_lossy_codes != 0;
-  for (size_t d = 0; d < dimension; ++d) {
-    const bool is_valid = integral
-                              ? low[d] == 0 && range[d] == 255
-                              : std::isfinite(low[d]) && std::isfinite(range[d]) && range[d] >= 0;
-    if (!is_valid) return file.CorruptionError(block, "invalid quantizer ranges");
-  }
-  if (prefix.sample_count == 0 || (integral && core_.options.metric == Metric::kCosine)) {
+  if (payload.size() <= sizeof(prefix) || payload.size() % sizeof(float) != 0) {
     return file.CorruptionError(block, "invalid quantizer ranges");
   }
-  Sq8Quantizer quantizer(core_.options.metric, std::move(low), std::move(range), integral,
-                         core_.space.kernels());
+  std::memcpy(&prefix, payload.data(), sizeof(prefix));
+  has_lossy_codes_ = prefix.has_lossy_codes != 0;
+  std::vector<float> values((payload.size() - sizeof(prefix)) / sizeof(float));
+  std::memcpy(values.data(), payload.data() + sizeof(prefix), values.size() * sizeof(float));
+  auto quantizer = ParseQuantizer(core_, std::move(values), prefix.integral != 0);
+  if (quantizer == nullptr || prefix.sample_count == 0) {
+    return file.CorruptionError(block, "invalid quantizer ranges");
+  }
   if (!core_.codes.Restore(std::move(quantizer), prefix.sample_count, slot_count_)) {
     return MakeError(Reason::kOverloaded,
                      "out of memory for the quantized vectors of a checkpoint");
@@ -195,7 +210,8 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
   }
   const bool bytes = block.header.type == BlockType::kBytes;
   const bool codes = block.header.type == BlockType::kCodes;
-  const uint64_t code_bytes = core_.codes.current() != nullptr ? core_.options.dimension : 0;
+  const uint64_t code_bytes =
+      core_.codes.current() != nullptr ? core_.codes.current()->saved_bytes() : 0;
   const uint64_t row_bytes =
       codes ? sizeof(uint64_t) + code_bytes : core_.options.dimension * (bytes ? 1 : sizeof(float));
   if (payload.size() - count != present * (sizeof(uint64_t) + row_bytes)) {
@@ -210,9 +226,7 @@ Status CheckpointReader::ReadVectors(const CheckpointFile& file, const Checkpoin
     flags_[slot].store(flags[i], std::memory_order_relaxed);
     std::memcpy(&core_.labels[slot], label_at, sizeof(uint64_t));
     label_at += sizeof(uint64_t);
-    if (codes) {
-      RestoreCodeRow(slot, row);
-    } else if (!RestoreRow(slot, row, bytes, worker)) {
+    if (!(codes ? RestoreCodeRow(slot, row) : RestoreRow(slot, row, bytes, worker))) {
       return file.CorruptionError(block, "invalid vector");
     }
     row += row_bytes;
@@ -236,12 +250,13 @@ bool CheckpointReader::RestoreRow(Slot slot, const std::byte* row, bool bytes, W
   return true;
 }
 
-void CheckpointReader::RestoreCodeRow(Slot slot, const std::byte* row) {
+bool CheckpointReader::RestoreCodeRow(Slot slot, const std::byte* row) {
   uint64_t fingerprint = 0;
   std::memcpy(&fingerprint, row, sizeof(fingerprint));
   core_.external->RestoreFingerprint(slot, fingerprint);
-  if (core_.codes.current() == nullptr) return;
-  core_.codes.RestoreSaved(slot, reinterpret_cast<const uint8_t*>(row + sizeof(fingerprint)));
+  if (core_.codes.current() == nullptr) return true;
+  return core_.codes.RestoreSaved(slot,
+                                  reinterpret_cast<const uint8_t*>(row + sizeof(fingerprint)));
 }
 
 Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run,

@@ -93,18 +93,24 @@ void CheckpointWriter::FindLinked() {
 }
 
 Status CheckpointWriter::WriteRanges(File* file) {
-  if (core_.options.quantization != Quantization::kSq8) return OkStatus();
+  if (core_.options.quantization == Quantization::kNone) return OkStatus();
   payload_.clear();
   codes_ = core_.codes.Pin();
   if (codes_ == nullptr) return OkStatus();
-  const Sq8Quantizer& quantizer = codes_->quantizer;
-  const bool is_lossy = codes_->has_clipped_codes || (quantizer.integral() && !codes_->lossless);
-  const RangesPrefix prefix{codes_->sample_count, quantizer.integral() ? 1u : 0u,
+  const bool integral = codes_->sq8 != nullptr && codes_->sq8->integral();
+  const bool is_lossy = codes_->has_clipped_codes || (integral && !codes_->lossless);
+  const RangesPrefix prefix{codes_->sample_count, integral ? 1u : 0u,
                             core_.external != nullptr && is_lossy ? 1u : 0u};
   const size_t bytes = core_.options.dimension * sizeof(float);
   Append(&payload_, &prefix, sizeof(prefix));
-  Append(&payload_, quantizer.low().data(), bytes);
-  Append(&payload_, quantizer.range().data(), bytes);
+  if (codes_->sq8 != nullptr) {
+    Append(&payload_, codes_->sq8->low().data(), bytes);
+    Append(&payload_, codes_->sq8->range().data(), bytes);
+  } else {
+    const float radius = codes_->rabitq->radius();
+    Append(&payload_, codes_->rabitq->centroid().data(), bytes);
+    Append(&payload_, &radius, sizeof(radius));
+  }
   if (core_.external == nullptr) codes_.reset();  // Loading encodes the vectors again.
   ++counts_.blocks;
   return file->WriteBlock(BlockType::kRanges, 0, 0, payload_.data(), payload_.size());
@@ -168,7 +174,7 @@ void CheckpointWriter::CollectRow(Slot slot) {
   }
   const uint64_t fingerprint = core_.external->fingerprint(slot);
   Append(&code_rows_, &fingerprint, sizeof(fingerprint));
-  if (codes_ != nullptr) Append(&code_rows_, codes_->Row(slot), core_.options.dimension);
+  if (codes_ != nullptr) Append(&code_rows_, codes_->Row(slot), codes_->saved_bytes());
 }
 
 void CheckpointWriter::CollectLinks(uint64_t first) {

@@ -49,7 +49,8 @@ void NeighborSelector::PreferLive(std::vector<Candidate>* candidates) const {
 bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
                                         LinkScratch* scratch) const {
   constexpr size_t kCompared = 16;
-  constexpr double kLossMax = 0.02;
+  // A missed candidate costs little, because the next one is nearly as good a neighbor.
+  const double loss_max = scorer.low_bit() ? 0.1 : 0.02;
   if (scorer.exact() || scorer.LosslessRows()) return false;
   const std::vector<Candidate>& candidates = scratch->candidates;
   const size_t count = std::min(candidates.size(), kCompared);
@@ -70,7 +71,7 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
   floats.AdjustForNorms(scratch->origin, slots.data(), count, exact.data());
   const QuantizationNoise noise(exact.data(), coded.data(), count);
   const double bound = scorer.ToMetric(scratch->graph_search.pool.bound());
-  bool needs_fallback = noise.ExpectedRecallLoss(exact.data(), count, bound) > kLossMax;
+  bool needs_fallback = noise.ExpectedRecallLoss(exact.data(), count, bound) > loss_max;
   // Selection depends on ratios of distances, so also limit the relative error.
   const double noise_max = floats.squares() ? 0.25 : 0.125;
   const double sum = std::accumulate(exact.begin(), exact.begin() + count, 0.0);

@@ -9,6 +9,9 @@
 
 namespace vectron::index {
 
+// Kernels::dot_packed reads rows in units of this size.
+inline constexpr size_t kPackedUnitBytes = 32;
+
 // The result of Kernels::measure_factors. A query's factors are query[d] * step[d].
 struct FactorSums {
   float largest;  // Largest absolute factor.
@@ -49,6 +52,13 @@ struct Kernels {
   void (*l1_weighted_codes)(const int16_t* query, const int16_t* weights,
                             const std::byte* const* rows, size_t count, size_t padded,
                             uint32_t* sums);
+
+  // Inner products with rows that pack 8 / `bits` components into each byte, for `bits` of 1, 2 or
+  // 4. The query has one plane of `bytes` values for each position p in a byte:
+  // sums[i] = sum over p and j of query[p * bytes + j] * ((rows[i][j] >> p * bits) % 2^bits).
+  // `bytes` is a multiple of kPackedUnitBytes. At most 65,536 dimensions.
+  void (*dot_packed)(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
+                     uint32_t bits, int32_t* sums);
 
   void (*l2_floats)(const float* query, const std::byte* const* rows, size_t count,
                     size_t dimension, float* distances);
@@ -94,7 +104,12 @@ const Kernels& BestKernels();
 
 // Each is defined in its own source file.
 extern const Kernels kScalarKernels;
+// Kernels that several instruction sets share. Compilers vectorize the portable one.
+void DotPackedPortable(const int8_t* query, const std::byte* const* rows, size_t count,
+                       size_t bytes, uint32_t bits, int32_t* sums);
 #if defined(__x86_64__)
+void DotPackedAvx2(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
+                   uint32_t bits, int32_t* sums);
 extern const Kernels kAvx2Kernels;
 extern const Kernels kAvx512Kernels;
 extern const Kernels kAvx512VnniKernels;

@@ -259,7 +259,45 @@ void RoundFactors(const float* query, const float* step, float scale, size_t dim
   kScalarKernels.round_factors(query + d, step + d, scale, dimension - d, factors + d);
 }
 
+// The 16-bit sums over the planes of 32 bytes are at most 2 * 2 * 15 * 128, so they cannot
+// overflow.
+template <int kBits>
+void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
+                int32_t* sums) {
+  const __m256i mask = _mm256_set1_epi8((1 << kBits) - 1);
+  const __m256i ones = _mm256_set1_epi16(1);
+  for (size_t first = 0; first < count; first += 4) {
+    const FourRows four(rows, first, count);
+    __m256i sum[4] = {};
+    for (size_t j = 0; j < bytes; j += kPackedUnitBytes) {
+#pragma GCC unroll 4
+      for (size_t i = 0; i < 4; ++i) {
+        __m256i x = _mm256_loadu_si256(reinterpret_cast<const __m256i*>(four.row[i] + j));
+        __m256i part = _mm256_setzero_si256();
+#pragma GCC unroll 8
+        for (size_t p = 0; p < 8 / kBits; ++p) {
+          const __m256i q =
+              _mm256_loadu_si256(reinterpret_cast<const __m256i*>(query + p * bytes + j));
+          part = _mm256_add_epi16(part, _mm256_maddubs_epi16(_mm256_and_si256(x, mask), q));
+          x = _mm256_srli_epi16(x, kBits);
+        }
+        sum[i] = _mm256_add_epi32(sum[i], _mm256_madd_epi16(part, ones));
+      }
+    }
+    alignas(16) int32_t out[4];
+    _mm_store_si128(reinterpret_cast<__m128i*>(out), SumsOf(sum));
+    CopyOut(out, first, count, sums);
+  }
+}
+
 }  // namespace
+
+void DotPackedAvx2(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
+                   uint32_t bits, int32_t* sums) {
+  if (bits == 1) return PackedSums<1>(query, rows, count, bytes, sums);
+  if (bits == 2) return PackedSums<2>(query, rows, count, bytes, sums);
+  PackedSums<4>(query, rows, count, bytes, sums);
+}
 
 constexpr Kernels kAvx2Kernels = {
     .name = "avx2",
@@ -268,6 +306,7 @@ constexpr Kernels kAvx2Kernels = {
     .dot_codes = DotCodes,
     .l1_codes = L1Codes,
     .l1_weighted_codes = L1WeightedCodes,
+    .dot_packed = DotPackedAvx2,
     .l2_floats = L2Floats,
     .l1_floats = L1Floats,
     .dot_floats = DotFloats,

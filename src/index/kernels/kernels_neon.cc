@@ -28,6 +28,7 @@ constexpr Kernels kNeonKernels = {
     .dot_codes = DotCodes,
     .l1_codes = L1Codes,
     .l1_weighted_codes = L1WeightedCodes,
+    .dot_packed = DotPackedPortable,
     .l2_floats = L2Floats,
     .l1_floats = L1Floats,
     .dot_floats = DotFloats,

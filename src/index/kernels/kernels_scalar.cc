@@ -149,7 +149,32 @@ void RoundFactors(const float* query, const float* step, float scale, size_t dim
   }
 }
 
+template <int kBits>
+void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
+                int32_t* sums) {
+  for (size_t i = 0; i < count; ++i) {
+    const auto* row = reinterpret_cast<const uint8_t*>(rows[i]);
+    int32_t sum = 0;
+    for (size_t j = 0; j < bytes; ++j) {
+      int16_t part = 0;  // Narrow lanes vectorize better.
+      for (int p = 0; p < 8 / kBits; ++p) {
+        const int level = row[j] >> (p * kBits) & ((1 << kBits) - 1);
+        part = static_cast<int16_t>(part + query[p * bytes + j] * level);
+      }
+      sum += part;
+    }
+    sums[i] = sum;
+  }
+}
+
 }  // namespace
+
+void DotPackedPortable(const int8_t* query, const std::byte* const* rows, size_t count,
+                       size_t bytes, uint32_t bits, int32_t* sums) {
+  if (bits == 1) return PackedSums<1>(query, rows, count, bytes, sums);
+  if (bits == 2) return PackedSums<2>(query, rows, count, bytes, sums);
+  PackedSums<4>(query, rows, count, bytes, sums);
+}
 
 constexpr Kernels kScalarKernels = {
     .name = "scalar",
@@ -158,6 +183,7 @@ constexpr Kernels kScalarKernels = {
     .dot_codes = DotCodes,
     .l1_codes = L1Codes,
     .l1_weighted_codes = L1WeightedCodes,
+    .dot_packed = DotPackedPortable,
     .l2_floats = L2Floats,
     .l1_floats = L1Floats,
     .dot_floats = DotFloats,

@@ -15,15 +15,23 @@ namespace {
 // Number of candidates buffered before rescoring, so that the nearest can be rescored first.
 constexpr size_t kGatheredMin = 256;
 constexpr size_t kGatheredMax = 16'384;
+// Low-bit codes buffer more, because early results prune less and vectors are usually on disk.
+constexpr size_t kLowBitGatheredMin = 1024;
 constexpr size_t kRescoreBatch = 16;
+// Width of the confidence interval of a low-bit code, in standard deviations.
+constexpr double kScanDeviations = 3.1;
 
 }  // namespace
 
-bool FullScan::Run(std::span<const float> query, size_t count, std::vector<Hit>* hits) {
-  count_ = count;
-  Scorer scorer = core_.MakeScorerIf([](const FallbackTracker&) { return true; });
+bool FullScan::Run(std::span<const float> query, std::vector<Hit>* hits) {
+  count_ = options_.k;
+  Scorer scorer = core_.MakeScorerIf([this](const CodeSet& set) {
+    return !options_.ignore_codes && !(options_.exact && set.rabitq != nullptr);
+  });
   const bool lossless = scorer.LosslessFor(true) && FitsInBytes(query.data(), query.size());
   accuracy_ = lossless ? CodeAccuracy::kLossless : CodeAccuracy::kBounded;
+  if (scorer.low_bit())
+    accuracy_ = options_.rescore ? CodeAccuracy::kProbable : CodeAccuracy::kEstimated;
   for (;;) {
     if (scorer.exact()) accuracy_ = CodeAccuracy::kUnused;
     if (!Scan(query, scorer)) return false;
@@ -52,10 +60,13 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
   best_.clear();
   std::vector<Candidate>& candidates = scratch_.candidates;
   candidates.clear();
-  const size_t gathered_max = std::clamp(count_, kGatheredMin, kGatheredMax);
+  const bool is_probable = accuracy_ == CodeAccuracy::kProbable;
+  const size_t gathered_max =
+      std::clamp(count_, is_probable ? kLowBitGatheredMin : kGatheredMin, kGatheredMax);
   bool finished = true;
   const auto take = [&](float distance, Slot slot) {
     if (distance > code_distance_max_) return;
+    if (is_probable && !MayQualify(scorer, {distance, slot})) return;
     candidates.push_back({distance, slot});
     if (candidates.size() == gathered_max) finished = finished && RescoreCandidates(scorer);
   };
@@ -81,21 +92,34 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
   return ScanSlots(scorer, scratch_.query, next_put, take) && finished && RescoreCandidates(scorer);
 }
 
+bool FullScan::MayQualify(const Scorer& scorer, Candidate candidate) const {
+  if (best_.size() < count_) return true;
+  const float worst = best_.front().distance;
+  switch (accuracy_) {
+    case CodeAccuracy::kProbable:
+      return scorer.DeviationsBeyond(scratch_.query, candidate.slot, worst, candidate.distance) <=
+             kScanDeviations;
+    case CodeAccuracy::kEstimated:
+      return static_cast<float>(scorer.ToMetric(candidate.distance)) <= worst;
+    default:
+      return candidate.distance <= code_distance_max_;
+  }
+}
+
 // Rescores the buffered candidates that could be in the top k, nearest first, and clears the
 // buffer.
 bool FullScan::RescoreCandidates(const Scorer& scorer) {
   std::vector<Candidate>& candidates = scratch_.candidates;
   std::sort(candidates.begin(), candidates.end(), Nearer);
-  for (size_t first = 0; first < candidates.size();) {
+  std::array<Candidate, kRescoreBatch> batch;
+  for (size_t next = 0; next < candidates.size();) {
     size_t count = 0;
-    while (count < kRescoreBatch && first + count < candidates.size() &&
-           candidates[first + count].distance <= code_distance_max_) {
-      ++count;
+    for (; count < kRescoreBatch && next < candidates.size(); ++next) {
+      if (MayQualify(scorer, candidates[next])) batch[count++] = candidates[next];
     }
     if (count == 0) break;
-    if (!RescoreBatch(scorer, first, count)) return false;
-    first += count;
-    if (best_.size() == count_) {
+    if (!RescoreBatch(scorer, batch.data(), count)) return false;
+    if (best_.size() == count_ && !scorer.low_bit()) {
       code_distance_max_ = scorer.MaxCodeDistance(best_.front().distance, error_);
     }
   }
@@ -103,8 +127,7 @@ bool FullScan::RescoreCandidates(const Scorer& scorer) {
   return true;
 }
 
-bool FullScan::RescoreBatch(const Scorer& scorer, size_t first, size_t count) {
-  const Candidate* const batch = scratch_.candidates.data() + first;
+bool FullScan::RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t count) {
   std::array<Slot, kRescoreBatch> slots;
   std::array<const std::byte*, kRescoreBatch> rows;
   std::array<float, kRescoreBatch> distances;
@@ -114,15 +137,16 @@ bool FullScan::RescoreBatch(const Scorer& scorer, size_t first, size_t count) {
   for (size_t i = 0; i < count; ++i) {
     if (!filter_.PassesPredicate(batch[i].slot)) continue;
     slots[passed] = batch[i].slot;
-    const bool is_exact =
-        accuracy_ == CodeAccuracy::kUnused ||
+    const bool is_final =
+        accuracy_ == CodeAccuracy::kUnused || accuracy_ == CodeAccuracy::kEstimated ||
         (accuracy_ == CodeAccuracy::kLossless && batch[i].distance < Scorer::kLosslessMax);
-    if (is_exact) {
+    if (is_final) {
       Offer(static_cast<float>(scorer.ToMetric(batch[i].distance)), batch[i].slot);
       continue;
     }
     rows[passed++] = core_.vectors.Row(batch[i].slot);
   }
+  SearchTrace::AddRescored(passed);
   core_.vectors.Fetch(rows.data(), passed);
   core_.space.Distances(scratch_.exact_query, rows.data(), passed, distances.data());
   for (size_t i = 0; i < passed; ++i) Offer(distances[i], slots[i]);

@@ -27,30 +27,38 @@ struct SearchScratch {
 // Study for Similarity-Search Methods in High-Dimensional Spaces", VLDB 1998, section 4). If the
 // bounds prune nothing, all vectors are read.
 //
+// The bounds of low-bit codes are probabilistic, and each of the top k is missed with a probability
+// of at most about 0.1%. They are therefore not used if SearchOptions::exact is set.
+//
 // Create one per search and use it under the search's epoch guard. A concurrently added vector may
 // or may not be found. For a concurrently replaced vector, at least one version is found.
 class FullScan {
  public:
   // scratch->exact_query must be prepared.
-  FullScan(const IndexCore& core, const HitOrder& order, SlotFilter& filter, SearchScratch* scratch)
-      : core_(core), order_(order), filter_(filter), scratch_(*scratch) {}
+  FullScan(const IndexCore& core, const SearchOptions& options, const HitOrder& order,
+           SlotFilter& filter, SearchScratch* scratch)
+      : core_(core), options_(options), order_(order), filter_(filter), scratch_(*scratch) {}
 
-  // Stores up to `count` best hits in `hits`. Returns false if the budget is exhausted.
-  bool Run(std::span<const float> query, size_t count, std::vector<Hit>* hits);
+  // Stores up to k best hits in `hits`. Returns false if the budget is exhausted.
+  bool Run(std::span<const float> query, std::vector<Hit>* hits);
 
  private:
-  // How code distances are interpreted: as exact, as bounds, or not used at all.
-  enum class CodeAccuracy { kLossless, kBounded, kUnused };
+  // How code distances are interpreted: as exact, as strict bounds, as probabilistic bounds, as
+  // final estimates, or not used at all.
+  enum class CodeAccuracy { kLossless, kBounded, kProbable, kEstimated, kUnused };
 
   bool Scan(std::span<const float> query, const Scorer& scorer);
   // Returns whether accuracy_ is still valid, given any vectors added during the scan.
   bool AccuracyStillHolds(const Scorer& scorer) const;
+  // Returns false if the code of `candidate` shows that it is not in the top k.
+  bool MayQualify(const Scorer& scorer, Candidate candidate) const;
   // These return false if the budget is exhausted.
   bool RescoreCandidates(const Scorer& scorer);
-  bool RescoreBatch(const Scorer& scorer, size_t first, size_t count);
+  bool RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t count);
   void Offer(float distance, Slot slot);
 
   const IndexCore& core_;
+  const SearchOptions& options_;
   const HitOrder& order_;
   SlotFilter& filter_;
   SearchScratch& scratch_;

@@ -1,0 +1,101 @@
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "index/quantizer.h"
+#include "index/random_rotation.h"
+
+namespace vectron::index {
+
+// RaBitQ with 1, 2 or 4 bits per dimension (Gao and Long, "RaBitQ: Quantizing High-Dimensional
+// Vectors with a Theoretical Error Bound for Approximate Nearest Neighbor Search", SIGMOD 2024; for
+// several bits, Gao et al., "Practical and Asymptotically Optimal Quantization of High-Dimensional
+// Vectors in Euclidean Space for Approximate Nearest Neighbor Search", SIGMOD 2025).
+//
+// A vector is split into a part that is stored exactly and a residual. For l2, the residual is the
+// difference from the centroid. For cosine and dot, it is the part orthogonal to the centroid, so
+// that errors are proportional to the norms of both vectors. The residual's direction is rotated
+// and rounded to a grid. Inner products with it have an unbiased estimator whose error is nearly
+// normal, with a known variance of order 1 / dimension, whatever the data.
+//
+// The second paper searches for the best grid step of each vector. This class uses the step that is
+// best for normal components, which the rotation produces.
+//
+// No vector is ever clipped, and a poor centroid only increases the variance, which the error
+// bounds reflect. Manhattan distances do not survive a rotation and are not supported.
+class RabitqQuantizer final : public Quantizer {
+ public:
+  // Finds the centroid of `count` >= 1 rows, which must be normalized for cosine.
+  static RabitqQuantizer Train(Metric metric, size_t dimension, uint32_t bits, size_t count,
+                               const SampleRow& sample, const Kernels& kernels);
+  // Restores a quantizer from saved centroid() and radius() values. They must be finite, and the
+  // radius must be positive.
+  RabitqQuantizer(Metric metric, uint32_t bits, std::vector<float> centroid, float radius,
+                  const Kernels& kernels);
+
+  // Counts all components as out of range if the residual exceeds radius(), and otherwise none.
+  size_t Encode(const float* vector, uint8_t* code) const override;
+  void Decode(const uint8_t* code, float* vector) const override;
+  void Prepare(const float* query, Prepared* prepared) const override;
+  // Distances between two codes are symmetric, and equal vectors are at their exact distance. They
+  // are slightly biased and have no error bound.
+  void PrepareCode(const uint8_t* code, Prepared* prepared) const override;
+  void Distances(const Prepared& prepared, const std::byte* const* rows, size_t count,
+                 float* distances) const override;
+  double ToMetric(float distance) const override;
+  float Length(const uint8_t* code) const override;
+
+  // Supposes that the vector of `code` is at `distance` from the query, in the units of
+  // Hit::distance, and returns by how many standard deviations `estimate` exceeds the mean result
+  // of Distances() for it. A large value shows that the vector is farther away. `prepared` must
+  // come from Prepare.
+  double DeviationsBeyond(const Prepared& prepared, const uint8_t* code, double distance,
+                          float estimate) const;
+
+  // Returns whether `code`, which comes from a file, is safe to compute with.
+  bool IsValid(const uint8_t* code) const;
+
+  uint32_t bits() const { return bits_; }
+  const std::vector<float>& centroid() const { return centroid_; }
+  // A bound on nearly all residuals of the training sample. It is relative to the norm of the
+  // vector for cosine and dot.
+  float radius() const { return radius_; }
+
+ private:
+  // Stored after the packed components of each code.
+  struct Factors {
+    float along;           // The component along the centroid. 0 for l2.
+    float norm;            // The norm of the residual.
+    float gain;            // 1 / the cosine between the residual and its grid point.
+    float inverse_length;  // 1 / the norm of the grid point.
+  };
+  struct Split {
+    double along = 0;
+    double norm = 0;
+  };
+
+  // Stores the residual of `vector` in `residual`, which has dimension() elements.
+  Split SplitVector(const float* vector, double* residual) const;
+  // Returns the rotated direction of the residual. It is valid until this thread's next call.
+  const float* RotatedResidual(const float* vector, Split* split) const;
+  // Returns the quantity that radius() bounds.
+  double Spread(const Split& split) const;
+  Factors FactorsOf(const void* code) const;
+  // A distance is Base() - Weight() * the cosine between the residuals. It is squared for l2.
+  double Base(const ResidualQuery& query, const Factors& row) const;
+  double Weight(const ResidualQuery& query, const Factors& row) const;
+  int8_t* ResetQuery(const Split& split, Prepared* prepared) const;
+
+  uint32_t bits_;
+  size_t packed_bytes_;
+  size_t plane_bytes_;  // See Kernels::dot_packed.
+  const Kernels* kernels_;
+  std::vector<float> centroid_;
+  std::vector<double> axis_;  // The direction of the centroid. Unused for l2.
+  float radius_;
+  double unit_;  // The factor that keeps squared distances within the range of floats.
+  RandomRotation rotation_;
+};
+
+}  // namespace vectron::index

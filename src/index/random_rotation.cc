@@ -1,0 +1,81 @@
+#include "index/random_rotation.h"
+
+#include <bit>
+#include <cmath>
+
+#include "base/check.h"
+#include "base/random.h"
+
+namespace vectron::index {
+namespace {
+
+constexpr size_t kRotationRounds = 4;
+
+void Butterflies(float* __restrict low, float* __restrict high, size_t count) {
+  for (size_t i = 0; i < count; ++i) {
+    const float sum = low[i] + high[i];
+    high[i] = low[i] - high[i];
+    low[i] = sum;
+  }
+}
+
+// Multiplies the norm by sqrt(size). `size` is a power of two, at least 4.
+void WalshHadamard(float* values, size_t size) {
+  // The first two levels are too narrow for the compiler to vectorize as loops.
+  for (float* x = values; x < values + size; x += 4) {
+    const float a = x[0] + x[1];
+    const float b = x[0] - x[1];
+    const float c = x[2] + x[3];
+    const float d = x[2] - x[3];
+    x[0] = a + c;
+    x[1] = b + d;
+    x[2] = a - c;
+    x[3] = b - d;
+  }
+  for (size_t half = 4; half < size; half *= 2) {
+    for (float* x = values; x < values + size; x += 2 * half) Butterflies(x, x + half, half);
+  }
+}
+
+size_t BlockStart(size_t round, size_t dimension, size_t block) {
+  return round % 2 == 0 ? 0 : dimension - block;
+}
+
+}  // namespace
+
+RandomRotation::RandomRotation(size_t dimension)
+    : dimension_(dimension), block_(std::bit_floor(dimension)) {
+  VECTRON_CHECK(dimension > 0 && dimension % 4 == 0);
+  const double kac_growth = block_ == dimension_ ? 1 : 2;
+  Random random(dimension);
+  factors_.reserve(kRotationRounds * dimension_);
+  for (size_t round = 0; round < kRotationRounds; ++round) {
+    const size_t start = BlockStart(round, dimension_, block_);
+    for (size_t d = 0; d < dimension_; ++d) {
+      const bool in_block = d >= start && d < start + block_;
+      const double growth = kac_growth * static_cast<double>(in_block ? block_ : 1);
+      factors_.push_back(static_cast<float>((random.Below(2) == 0 ? 1 : -1) / std::sqrt(growth)));
+    }
+  }
+}
+
+void RandomRotation::Apply(float* vector) const {
+  for (size_t round = 0; round < kRotationRounds; ++round) {
+    const float* const factors = factors_.data() + round * dimension_;
+    for (size_t d = 0; d < dimension_; ++d) vector[d] *= factors[d];
+    WalshHadamard(vector + BlockStart(round, dimension_, block_), block_);
+    if (block_ != dimension_) Butterflies(vector, vector + dimension_ / 2, dimension_ / 2);
+  }
+}
+
+// Every step is a symmetric matrix, so the transpose applies the same steps in reverse order.
+void RandomRotation::Invert(float* vector) const {
+  for (size_t round = kRotationRounds; round-- > 0;) {
+    if (block_ != dimension_) Butterflies(vector, vector + dimension_ / 2, dimension_ / 2);
+    WalshHadamard(vector + BlockStart(round, dimension_, block_), block_);
+    const float* const factors = factors_.data() + round * dimension_;
+    for (size_t d = 0; d < dimension_; ++d) vector[d] *= factors[d];
+  }
+}
+
+}  // namespace vectron::index
