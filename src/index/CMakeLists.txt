@@ -80,9 +80,11 @@ vectron_test(index_test
     graph/visited_test.cc
     hnsw_index_test.cc
     kernels/kernels_test.cc
+    low_bit_index_test.cc
     magnitudes_test.cc
     multi/multi_index_test.cc
     quantizer_test.cc
+    rabitq_quantizer_test.cc
     reachability_test.cc
     recall_test.cc
     search/example_search_test.cc
