@@ -322,7 +322,8 @@ int main(int argc, char** argv) {
   app.add_option("--count", arguments.count, "number of vectors in each synthetic data set")
       ->check(CLI::PositiveNumber);
   app.add_option("--seed", arguments.seed, "random seed for synthetic data");
-  app.add_option("--quantization", arguments.quantization, "Vectron's quantization: sq8 or none");
+  app.add_option("--quantization", arguments.quantization,
+                 "Vectron's quantization: sq8, rabitq4, rabitq2, rabitq1 or none");
   app.add_option("--json", arguments.json, "write the results to this JSON file");
   app.add_option("--checkpoint", arguments.checkpoint,
                  "time writing a Vectron checkpoint to this file and loading it");

@@ -85,7 +85,7 @@ StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in) {
   config.name = in.name();
   for (const pb::Vector& v : in.vectors()) {
     if (!IsEnumValue(v.metric(), Metric::kManhattan) ||
-        !IsEnumValue(v.quantization(), Quantization::kSq8) ||
+        !IsEnumValue(v.quantization(), Quantization::kRabitq4) ||
         (v.kind() != 0 && !IsEnumValue(v.kind(), VectorKind::kMulti))) {
       return Malformed("vector metric, quantization or kind");
     }

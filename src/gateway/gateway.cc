@@ -148,6 +148,7 @@ class GatewayImpl final : public Gateway {
     if (settings->config.vectors.empty()) used.push_back(feature::kPayloadOnlyCollections);
     for (const VectorConfig& vector : settings->config.vectors) {
       if (vector.datatype != Datatype::kFloat32) used.push_back(feature::kDatatypes);
+      if (IsLowBit(vector.quantization)) used.push_back(feature::kLowBitCodes);
     }
     std::string& hints = settings->attributes.tuning_hints;
     if (used.empty() && hints.empty()) return OkStatus();

@@ -9,6 +9,7 @@
 
 #include "gateway/merge.h"
 #include "gateway/strict_mode.h"
+#include "model/cluster_version.h"
 #include "model/validation.h"
 
 namespace vectron::gateway {
@@ -269,6 +270,15 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
     if (!AddIndexOptions(collection->payload_schema, &filter)) continue;
     if (changed.empty()) changed = queries_.all();
     changed[i].filter = std::move(filter);
+  }
+  // Older workers would reject these options, which older gateways accept and ignore.
+  if (!IsEnabled(feature::kQuantizationParams, collection.map->cluster_version)) {
+    if (changed.empty()) changed = queries_.all();
+    for (SearchQuery& query : changed) {
+      query.params.clear_ignore_quantization();
+      query.params.clear_skip_rescoring();
+      query.params.clear_oversampling();
+    }
   }
   sent_queries_ = changed.empty() ? queries_ : cluster::SharedQueries(std::move(changed));
   ef_search_.clear();

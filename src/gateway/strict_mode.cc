@@ -230,11 +230,18 @@ Status StrictModeCheck::Timeout(std::optional<uint64_t> seconds) const {
   return AtMost(mode_.max_timeout, seconds.value_or(0), "timeout");
 }
 
-Status StrictModeCheck::Params(uint32_t ef, bool exact) const {
-  if (exact && !mode_.search_allow_exact.value_or(true)) {
+Status StrictModeCheck::Params(const model::SearchParams& params) const {
+  if (params.exact() && !mode_.search_allow_exact.value_or(true)) {
     return InvalidArgument("Exact search disabled! Help: Set exact=false.");
   }
-  return AtMost(mode_.search_max_hnsw_ef, ef, "hnsw_ef");
+  const std::optional<double>& limit = mode_.search_max_oversampling;
+  if (limit.has_value() && params.oversampling() > static_cast<float>(*limit)) {
+    return InvalidArgument(
+        fmt::format("Limit exceeded {} > {} for \"oversampling\". Help: Reduce the "
+                    "\"oversampling\" parameter to or below {}.",
+                    params.oversampling(), *limit, *limit));
+  }
+  return AtMost(mode_.search_max_hnsw_ef, params.ef(), "hnsw_ef");
 }
 
 Status StrictModeCheck::FilterWithin(const FilterRef& filter,
@@ -294,7 +301,7 @@ Status StrictModeCheck::Searches(const std::vector<SearchQuery>& queries) const 
   VECTRON_RETURN_IF_ERROR(AtMost(mode_.search_max_batchsize, queries.size(), "search batch size"));
   for (const SearchQuery& query : queries) {
     VECTRON_RETURN_IF_ERROR(Limit(query.k - query.offset));
-    VECTRON_RETURN_IF_ERROR(Params(query.params.ef(), query.params.exact()));
+    VECTRON_RETURN_IF_ERROR(Params(query.params));
     VECTRON_RETURN_IF_ERROR(Retrieval(query.filter));
   }
   return OkStatus();
@@ -308,7 +315,7 @@ Status StrictModeCheck::Queries(const std::vector<QueryTree>& queries) const {
 
 Status StrictModeCheck::Tree(const QueryTree& tree) const {
   VECTRON_RETURN_IF_ERROR(Limit(tree.limit));
-  VECTRON_RETURN_IF_ERROR(Params(tree.params.ef(), tree.params.exact()));
+  VECTRON_RETURN_IF_ERROR(Params(tree.params));
   VECTRON_RETURN_IF_ERROR(Retrieval(tree.filter));
   VECTRON_RETURN_IF_ERROR(Retrieval(tree.idf_corpus));
   if (const auto* formula = std::get_if<FormulaQuery>(&tree.query)) {

@@ -35,8 +35,8 @@ struct StrictMode {
   // Whether reads and writes may filter on fields without an index.
   std::optional<bool> unindexed_filtering_retrieve;
   std::optional<bool> unindexed_filtering_update;
-  std::optional<double> search_max_oversampling;  // Accepted, but has no effect.
-  // Has no effect either. The node's own memory limit throttles writes.
+  std::optional<double> search_max_oversampling;
+  // Has no effect. The node's own memory limit throttles writes.
   std::optional<uint64_t> max_resident_memory_percent;
   // Once the collection reaches one of these, writes of vectors are rejected.
   std::optional<uint64_t> max_points_count;
@@ -88,7 +88,7 @@ class StrictModeCheck {
       : info_(info), mode_(std::move(mode)) {}
 
   static Status AtMost(const std::optional<uint64_t>& limit, uint64_t value, std::string_view what);
-  Status Params(uint32_t ef, bool exact) const;
+  Status Params(const model::SearchParams& params) const;
   Status FilterWithin(const FilterRef& filter, const std::optional<bool>& allows_unindexed) const;
   Status Indexed(const Filter& filter) const;
   Status Formula(const Expression& term) const;

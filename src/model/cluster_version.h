@@ -18,7 +18,7 @@ using ClusterVersion = uint32_t;
 
 // The versions that this build supports.
 inline constexpr ClusterVersion kClusterVersionMin = 1;
-inline constexpr ClusterVersion kClusterVersionMax = 2;
+inline constexpr ClusterVersion kClusterVersionMax = 3;
 
 // Anything that an older node would reject, ignore or evaluate differently: a catalog command, a
 // shard command format, a file format, analyzer behavior or a search option.
@@ -45,6 +45,10 @@ inline constexpr Feature kTuningHints{2, "storing tuning hints"};
 inline constexpr Feature kBackups{2, "online backup"};
 inline constexpr Feature kVectorChanges{2, "changing the vectors of a collection"};
 inline constexpr Feature kFilterV4{2, "ignoring out-of-range locations in a write's condition"};
+
+// Version 3
+inline constexpr Feature kLowBitCodes{3, "quantization with fewer than 8 bits"};
+inline constexpr Feature kQuantizationParams{3, "quantization options in a search"};
 
 }  // namespace feature
 

@@ -368,6 +368,10 @@ Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query) 
   if (query.params.has_score_threshold() && !std::isfinite(query.params.score_threshold())) {
     return InvalidArgument("score_threshold is not a finite number");
   }
+  if (const float factor = query.params.oversampling();
+      factor != 0 && !(std::isfinite(factor) && factor >= 1)) {
+    return InvalidArgument(fmt::format("oversampling is {}, it must be at least 1", factor));
+  }
   VECTRON_RETURN_IF_ERROR(CheckFilterShape(query.filter.shape()));
   if (!query.after.has_value()) return OkStatus();
   if (query.offset > 0) return InvalidArgument("offset and after cannot be combined");

@@ -73,7 +73,7 @@ StatusOr<Description> DecodeDescription(const pb::ShardDescription& message) {
     config.metric = static_cast<Metric>(vector.metric());
     config.quantization = static_cast<Quantization>(vector.quantization());
     if (MetricName(config.metric) == "unknown" ||
-        (config.quantization != Quantization::kNone && config.quantization != Quantization::kSq8) ||
+        QuantizationName(config.quantization) == "unknown" ||
         vector.kind() > static_cast<uint32_t>(VectorKind::kMulti)) {
       return Corruption(
           fmt::format("invalid shard description: vector \"{}\" has an unknown kind", config.name));

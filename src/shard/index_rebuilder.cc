@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "base/logging.h"
+#include "index/vector_index.h"
 #include "shard/record.h"
 #include "shard/shard_state.h"
 
@@ -147,9 +148,10 @@ Status IndexRebuilder::Begin(ShardState& state, size_t number, const VectorConfi
   state.index->CancelRebuild();
   if (environment_.memory != nullptr) {
     // Per vector: the values, the codes, the links of layer 0, and the label and id table entry.
-    const uint64_t bytes_each = (config.on_disk ? 0 : config.dimension * sizeof(float)) +
-                                (config.quantization == Quantization::kSq8 ? config.dimension : 0) +
-                                2 * config.hnsw.m * sizeof(index::Slot) + 32;
+    const uint64_t bytes_each =
+        (config.on_disk ? 0 : config.dimension * sizeof(float)) +
+        index::CodeBytes(config.quantization, config.metric, config.dimension) +
+        2 * config.hnsw.m * sizeof(index::Slot) + 32;
     VECTRON_RETURN_IF_ERROR(
         environment_.memory->CheckGrowth(state.index->Stats(number).live_count * bytes_each));
   }

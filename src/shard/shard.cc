@@ -690,10 +690,10 @@ Status Shard::CorruptionStatus() const {
 }
 
 // Assumes 4 ns to scan the 128 bytes of an 8-bit code with 128 dimensions. Floats take four times
-// as many bytes.
+// as many bytes. Low-bit codes are unpacked to bytes, so they count as 8-bit codes.
 uint64_t Shard::UnindexedCountMax(const VectorConfig& config) const {
   constexpr double kNanosecondsPerByte = 4.0 / 128;
-  const double bytes_per_value = config.quantization == Quantization::kSq8 ? 1 : sizeof(float);
+  const double bytes_per_value = config.quantization != Quantization::kNone ? 1 : sizeof(float);
   const double scan_ns =
       std::max(1.0, kNanosecondsPerByte * bytes_per_value * static_cast<double>(config.dimension));
   const auto budget =

@@ -135,6 +135,9 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   index::SearchOptions options;
   options.ef = EffectiveEf(query, limits.ef, config);
   options.exact = query.params.exact();
+  options.ignore_codes = query.params.ignore_quantization();
+  options.rescore = !query.params.skip_rescoring();
+  options.oversampling = std::max(query.params.oversampling(), 1.0f);
 
   // A hit may be deleted or updated before its payload is read, and another point may then belong
   // in the result. In that case the search is retried with extra hits. Dropping some of them is

@@ -117,6 +117,7 @@ bool IsSmall(const cluster::SearchRequest& request, const CollectionConfig& coll
   uint64_t nodes = 0;
   for (const SearchQuery& query : request.queries) {
     if (query.params.exact() || query.examples.has_value() || !query.filter.empty()) return false;
+    if (query.params.ignore_quantization() || query.params.oversampling() > 1) return false;
     // The cost of a sparse search depends on its posting lists, not on k.
     if (!query.indices.empty()) return false;
     nodes += std::max(query.k, query.params.ef());

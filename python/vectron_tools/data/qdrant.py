@@ -27,6 +27,18 @@ class _Page(msgspec.Struct):
     points: list[_Record]
     next_page_offset: int | str | None = None
 
+# The option that sets the width of each kind of quantization, and its default.
+_WIDTH_OPTIONS = {
+    "binary": ("encoding", "one_bit"),
+    "product": ("compression", "x4"),
+    "turbo": ("bits", "bits4"),
+}
+_BITS = {
+    **dict.fromkeys(("one_bit", "x32", "x64", "bits1"), 1),
+    **dict.fromkeys(("one_and_half_bits", "two_bits", "x16", "bits1_5", "bits2"), 2),
+    **dict.fromkeys(("x8", "bits4"), 4),
+}
+
 
 def list_collections(rest):
     return sorted(each["name"] for each in rest.call("GET", "/collections")["collections"])
@@ -60,7 +72,12 @@ def _dense_config(name, params, defaults, warn):
             warn(f"{label} has hnsw_config.{qdrant_key} {value}. Vectron uses {used}.")
     quantization = params.get("quantization_config") or defaults.get("quantization_config")
     if isinstance(quantization, dict) and "scalar" not in quantization:
-        warn(f"{label} has {', '.join(quantization)} quantization. Vectron uses 8-bit scalar.")
+        kind, options = next(iter(quantization.items()))
+        option, default = _WIDTH_OPTIONS.get(kind, (None, None))
+        bits = _BITS.get(options.get(option) or default, 8)
+        if bits < 8:
+            config["quantization"] = f"QUANTIZATION_RABITQ{bits}"
+        warn(f"{label} has {kind} quantization. Vectron uses its own {bits}-bit codes.")
     if not quantization and defaults.get("quantization") == "Disabled":  # Vectron is the source.
         config["quantization"] = "QUANTIZATION_NONE"
     datatype = params.get("datatype")

@@ -61,18 +61,13 @@ v1::Metric FromMetric(Metric metric) {
   return v1::METRIC_UNSPECIFIED;
 }
 
+// The two enums have the same numbers.
 StatusOr<Quantization> ToQuantization(v1::Quantization quantization) {
-  switch (quantization) {
-    case v1::QUANTIZATION_UNSPECIFIED:
-      return VectorConfig().quantization;
-    case v1::QUANTIZATION_NONE:
-      return Quantization::kNone;
-    case v1::QUANTIZATION_SQ8:
-      return Quantization::kSq8;
-    default:
-      return InvalidArgument(
-          fmt::format("unknown quantization {}", static_cast<int>(quantization)));
+  if (quantization == v1::QUANTIZATION_UNSPECIFIED) return VectorConfig().quantization;
+  for (const Quantization known : kQuantizations) {
+    if (static_cast<int>(known) == static_cast<int>(quantization)) return known;
   }
+  return InvalidArgument(fmt::format("unknown quantization {}", static_cast<int>(quantization)));
 }
 
 StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
@@ -111,8 +106,7 @@ void FillVectorConfig(const VectorConfig& config, v1::VectorConfig* out) {
   out->set_name(config.name);
   out->set_dimension(config.dimension);
   out->set_metric(FromMetric(config.metric));
-  out->set_quantization(config.quantization == Quantization::kNone ? v1::QUANTIZATION_NONE
-                                                                   : v1::QUANTIZATION_SQ8);
+  out->set_quantization(static_cast<v1::Quantization>(config.quantization));
   out->set_kind(config.is_sparse()  ? v1::VECTOR_KIND_SPARSE
                 : config.is_multi() ? v1::VECTOR_KIND_MULTI
                                     : v1::VECTOR_KIND_DENSE);

@@ -44,6 +44,9 @@ model::SearchParams ToSearchParams(const Message& message) {
   params.set_exact(message.exact());
   if (message.has_score_threshold()) params.set_score_threshold(message.score_threshold());
   params.set_explain(message.explain());
+  params.set_ignore_quantization(message.quantization().ignore());
+  params.set_skip_rescoring(message.quantization().skip_rescoring());
+  params.set_oversampling(message.quantization().oversampling());
   return params;
 }
 StatusOr<std::vector<SearchQuery>> ToQueries(

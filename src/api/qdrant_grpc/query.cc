@@ -162,7 +162,7 @@ Status CopyQuery(const pb::Query& in, QueryTree* tree) {
 
 // Requests ------------------------------------------------------------------------------------
 
-// `quantization`, `indexed_only` and `acorn` only tune another engine.
+// `indexed_only` and `acorn` only tune another engine.
 Status CopyParams(const pb::SearchParams& in, QueryTree* tree) {
   if (in.has_hnsw_ef()) {
     uint32_t ef = 0;
@@ -170,6 +170,14 @@ Status CopyParams(const pb::SearchParams& in, QueryTree* tree) {
     tree->params.set_ef(ef);
   }
   tree->params.set_exact(in.exact());
+  const pb::QuantizationSearchParams& quantization = in.quantization();
+  tree->params.set_ignore_quantization(quantization.ignore());
+  tree->params.set_skip_rescoring(quantization.has_rescore() && !quantization.rescore());
+  if (quantization.has_oversampling()) {
+    if (!(quantization.oversampling() >= 1))
+      return InvalidArgument("oversampling must be at least 1");
+    tree->params.set_oversampling(static_cast<float>(quantization.oversampling()));
+  }
   VECTRON_ASSIGN_OR_RETURN(tree->idf_corpus, ToFilter(in.idf().corpus()));
   return OkStatus();
 }

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include "cli/table.h"
+#include "model/collection.h"
 
 namespace vectron::cli {
 namespace {
@@ -59,7 +60,8 @@ std::string CollectionsJson(const std::vector<CollectionRow>& rows) {
       json.Field("name", vector.name());
       json.Field("dimension", uint32_t{vector.dimension()});
       json.Field("metric", MetricText(vector.metric()));
-      json.Field("quantization", vector.quantization() == v1::QUANTIZATION_NONE ? "none" : "sq8");
+      json.Field("quantization",
+                 QuantizationName(static_cast<Quantization>(vector.quantization())));
       json.Field("m", uint32_t{vector.hnsw().m()});
       json.Field("ef_construction", uint32_t{vector.hnsw().ef_construction()});
       json.Field("ef_search", uint32_t{vector.hnsw().ef_search()});

@@ -100,7 +100,9 @@ void AddIngest(CLI::App* bench, int* exit_code) {
                     "create the collection first, using the settings below");
   command->add_option("--metric", flags->metric, "distance metric: l2, cosine, dot or manhattan")
       ->capture_default_str();
-  command->add_option("--quantization", flags->quantization, "vector quantization: sq8 or none")
+  command
+      ->add_option("--quantization", flags->quantization,
+                   "vector quantization: sq8, rabitq4, rabitq2, rabitq1 or none")
       ->capture_default_str();
   command->add_option("--m", hnsw.m, "HNSW parameter M: number of neighbors per point")
       ->capture_default_str();

@@ -230,8 +230,7 @@ Status CreateCollection(const IngestOptions& options, uint32_t dimension, Client
   v1::VectorConfig* vector = config->add_vectors();
   vector->set_dimension(dimension);
   vector->set_metric(ToProto(requested.metric));
-  vector->set_quantization(requested.quantization == Quantization::kNone ? v1::QUANTIZATION_NONE
-                                                                         : v1::QUANTIZATION_SQ8);
+  vector->set_quantization(static_cast<v1::Quantization>(requested.quantization));
   vector->mutable_hnsw()->set_m(requested.hnsw.m);
   vector->mutable_hnsw()->set_ef_construction(requested.hnsw.ef_construction);
   vector->mutable_hnsw()->set_ef_search(requested.hnsw.ef_search);

@@ -237,6 +237,16 @@ void WriteQuantization(Quantization quantization, JsonWriter* json) {
     json->Null();
     return;
   }
+  // The request that chose the width usually replaces this, as a tuning hint.
+  if (quantization == Quantization::kRabitq4) {
+    json->Raw(R"({"product":{"compression":"x8"}})");
+    return;
+  }
+  if (IsLowBit(quantization)) {
+    json->Begin('{').Key("binary").Begin('{').Key("encoding");
+    json->Value(quantization == Quantization::kRabitq1 ? "one_bit" : "two_bits").End('}').End('}');
+    return;
+  }
   json->Begin('{').Key("scalar").Begin('{').Key("type").Value("int8");
   json->Key("always_ram").Value(true).End('}').End('}');
 }
@@ -298,6 +308,7 @@ VectorConfig CommonSettings(const CollectionConfig& config) {
   choose([](auto& vector) -> auto& { return vector.hnsw.m; });
   choose([](auto& vector) -> auto& { return vector.hnsw.ef_construction; });
   choose([](auto& vector) -> auto& { return vector.hnsw.ef_search; });
+  choose([](auto& vector) -> auto& { return vector.quantization; });
   // A vector's null means "as the collection", so only the collection can show "no quantization".
   for (const VectorConfig& vector : config.vectors) {
     if (!vector.is_sparse() && vector.quantization == Quantization::kNone) {

@@ -4,6 +4,8 @@
 #include <fmt/ranges.h>
 
 #include <string>
+#include <utility>
+#include <vector>
 
 #include "api/rest/dialect/fields.h"
 
@@ -33,29 +35,51 @@ Status ReadScalarQuantization(JsonReader* json) {
   return has_type ? OkStatus() : json->Error("'type' is missing");
 }
 
-// Product, binary and turbo quantization. Their options are tuning hints.
-Status ReadOtherQuantization(JsonReader* json, std::string_view kind) {
+// Reads product, binary or turbo quantization, and selects the nearest number of bits per
+// dimension. A tie goes to the wider code. The other options are tuning hints.
+Status ReadOtherQuantization(JsonReader* json, std::string_view kind, Quantization* selected) {
+  using enum Quantization;
+  using Widths = std::initializer_list<std::pair<std::string_view, Quantization>>;
+  *selected = kind == "binary" ? kRabitq1 : kRabitq4;
   bool is_complete = kind != "product";
-  const auto read_one_of = [json](std::initializer_list<std::string_view> names) -> Status {
-    std::string name;
-    VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-    if (IsOneOf(name, names)) return OkStatus();
+  const auto read_width = [&](Widths widths) -> Status {
+    std::string text;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
+    std::vector<std::string_view> names;
+    for (const auto& [name, width] : widths) {
+      names.push_back(name);
+      if (name != text) continue;
+      *selected = width;
+      return OkStatus();
+    }
     return json->Error(fmt::format("expected one of {}", fmt::join(names, ", ")));
   };
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (kind == "product" && key == "compression") {
       is_complete = true;
-      return read_one_of({"x4", "x8", "x16", "x32", "x64"});
+      return read_width({{"x4", kSq8},
+                         {"x8", kRabitq4},
+                         {"x16", kRabitq2},
+                         {"x32", kRabitq1},
+                         {"x64", kRabitq1}});
     }
     if (json->TryNull()) return OkStatus();
     if (kind == "binary" && key == "encoding") {
-      return read_one_of({"one_bit", "one_and_half_bits", "two_bits"});
+      return read_width(
+          {{"one_bit", kRabitq1}, {"one_and_half_bits", kRabitq2}, {"two_bits", kRabitq2}});
     }
     if (kind == "binary" && key == "query_encoding") {
-      return read_one_of({"default", "binary", "scalar4bits", "scalar8bits"});
+      // Queries always have 8 bits.
+      const Quantization same = *selected;
+      return read_width(
+          {{"default", same}, {"binary", same}, {"scalar4bits", same}, {"scalar8bits", same}});
     }
     if (kind == "turbo" && key == "bits") {
-      return read_one_of({"bits1", "bits1_5", "bits2", "bits4", "bits8"});
+      return read_width({{"bits1", kRabitq1},
+                         {"bits1_5", kRabitq2},
+                         {"bits2", kRabitq2},
+                         {"bits4", kRabitq4},
+                         {"bits8", kSq8}});
     }
     return IsOneOf(key, {"always_ram", "memory"}) ? SkipIgnoredValue(json)
                                                   : json->UnknownField(key);
@@ -116,8 +140,7 @@ Status ReadQuantization(JsonReader* json, IndexSettings* index) {
       return ReadScalarQuantization(json);
     }
     if (IsOneOf(key, {"product", "binary", "turbo"})) {
-      index->quantization = Quantization::kSq8;
-      return ReadOtherQuantization(json, key);
+      return ReadOtherQuantization(json, key, &index->quantization.emplace());
     }
     return json->UnknownField(key);
   }));

@@ -17,11 +17,23 @@ namespace {
 
 using Kind = JsonReader::Kind;
 
-Status ReadQuantizationParams(JsonReader* json) {
+Status ReadQuantizationParams(JsonReader* json, model::SearchParams* params) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
-    // These are ignored: results are always rescored with the stored 32-bit vectors.
-    if (key == "ignore" || key == "rescore" || key == "oversampling") return SkipIgnoredValue(json);
+    if (key == "ignore" || key == "rescore") {
+      if (json->TryNull()) return OkStatus();
+      bool value = false;
+      VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
+      key == "ignore" ? params->set_ignore_quantization(value) : params->set_skip_rescoring(!value);
+      return OkStatus();
+    }
+    if (key == "oversampling") {
+      if (json->TryNull()) return OkStatus();
+      float factor = 0;
+      VECTRON_RETURN_IF_ERROR(json->ReadFloat(&factor));
+      params->set_oversampling(factor);
+      return factor >= 1 ? OkStatus() : json->Invalid("must be at least 1");
+    }
     return json->UnknownField(key);
   });
 }
@@ -59,7 +71,7 @@ Status ReadParams(JsonReader* json, gateway::QueryTree* tree) {
       return OkStatus();
     }
     if (key == "exact") return ReadBoolParam(json, &model::SearchParams::set_exact, tree);
-    if (key == "quantization") return ReadQuantizationParams(json);
+    if (key == "quantization") return ReadQuantizationParams(json, &tree->params);
     if (key == "indexed_only" || key == "acorn") return SkipIgnoredValue(json);
     if (key == "idf") return ReadIdf(json, &tree->idf_corpus);
     return json->UnknownField(key);

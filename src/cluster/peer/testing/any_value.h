@@ -42,7 +42,7 @@ class ValueFiller {
     *id = StrongId<Tag, Rep>(static_cast<Rep>(AnyNumber()));
   }
   void Fill(Metric* value) { *value = kMetrics[random_.Below(std::size(kMetrics))]; }
-  void Fill(Quantization* value) { FillEnum(value, 1, 2); }
+  void Fill(Quantization* value) { FillEnum(value, 1, 5); }
   void Fill(Consistency* value) { FillEnum(value, 0, 2); }
   void Fill(cluster::ReplicaState* value) { FillEnum(value, 1, 3); }
   void Fill(FenceScope* value) { FillEnum(value, 0, 4); }
