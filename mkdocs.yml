@@ -60,6 +60,7 @@ nav:
       - guides/filtering.md
       - guides/hybrid-search.md
       - guides/tuning-search.md
+      - guides/quantization.md
       - guides/multitenancy.md
       - guides/access-control.md
       - guides/changing-models.md

@@ -43,10 +43,13 @@ TEST(RandomRotation, PreservesInnerProductsAndSpreadsEveryAxis) {
     const RandomRotation rotation(dimension);
     std::vector<float> a = NormalVector(dimension, random);
     std::vector<float> b = NormalVector(dimension, random);
+    const std::vector<float> original = a;
     const double before = InnerProduct(a, b);
     rotation.Apply(a.data());
     rotation.Apply(b.data());
     EXPECT_NEAR(InnerProduct(a, b), before, 1e-3) << dimension;
+    rotation.Invert(a.data());
+    EXPECT_LT(testing::TrueDistance(Metric::kL2, a, original), 1e-3) << dimension;
     for (size_t d = 0; d < dimension; d += 31) {
       std::vector<float> axis(dimension);
       axis[d] = 1;
@@ -144,6 +147,9 @@ TEST(RabitqQuantizer, ErrorModelHoldsForEveryMetricAndMagnitude) {
             prepared, code.data(), testing::TrueDistance(metric, vectors[i - 1], vectors[i]),
             EstimateTo(quantizer, prepared, code));
         squares += deviations * deviations;
+        std::vector<float> decoded(kDimension);
+        quantizer.Decode(code.data(), decoded.data());
+        ASSERT_LT(testing::TrueDistance(Metric::kCosine, decoded, vectors[i]), 0.3 / bits);
         quantizer.PrepareCode(code.data(), &prepared);
         if (metric != Metric::kDot) {
           ASSERT_EQ(EstimateTo(quantizer, prepared, code), 0);
@@ -151,6 +157,15 @@ TEST(RabitqQuantizer, ErrorModelHoldsForEveryMetricAndMagnitude) {
       }
       EXPECT_NEAR(std::sqrt(squares / static_cast<double>(vectors.size())), 1, 0.2);
     }
+  }
+}
+
+TEST(RabitqQuantizer, RejectsACodeWithACorruptFactor) {
+  const RabitqQuantizer quantizer(Metric::kL2, 1, std::vector<float>(100), 1, BestKernels());
+  for (size_t offset = sizeof(float); offset <= kLowBitFactorBytes; offset += sizeof(float)) {
+    std::vector<uint8_t> code = LowBitCode(quantizer, std::vector<float>(100, 1));
+    std::fill_n(&code[code.size() - offset], sizeof(float), 0xff);  // NaN
+    EXPECT_FALSE(quantizer.IsValid(code.data())) << offset;
   }
 }
 

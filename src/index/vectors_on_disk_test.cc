@@ -109,6 +109,22 @@ TEST_F(VectorsOnDisk, ResultsMatchInMemoryIndexBeforeAndAfterACheckpoint) {
   }
 }
 
+TEST_F(VectorsOnDisk, CheckpointHoldsLowBitCodes) {
+  IndexOptions options = OnDisk(Metric::kDot);
+  options.quantization = Quantization::kRabitq2;
+  const auto index = testing::CreateOrDie(options);
+  const std::vector<Slot> slots = Add(*index, ClusteredVectors(kDiskCount, kDiskDimension, 1));
+  for (size_t i = 0; i < slots.size(); i += 10) Remove(*index, slots[i]);
+  const auto loaded = Reload(*index, options);
+  const Vectors queries = ClusteredVectors(20, kDiskDimension, 3);
+  for (const auto& query : queries) {
+    const SearchOptions estimates{.rescore = false, .filter_plan = FilterPlan::kScan};
+    EXPECT_EQ(SearchOrDie(*loaded, query, estimates), SearchOrDie(*index, query, estimates));
+  }
+  testing::ConsolidateAll(*loaded);
+  ExpectExactDistances(*loaded, queries);
+}
+
 TEST_F(VectorsOnDisk, LoadsACheckpointThatHoldsTheVectors) {
   for (const Vectors& vectors : {ClusteredVectors(kDiskCount, kDiskDimension, 1),
                                  testing::ByteVectors(kDiskCount, kDiskDimension, 1)}) {

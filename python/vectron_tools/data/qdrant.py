@@ -27,6 +27,7 @@ class _Page(msgspec.Struct):
     points: list[_Record]
     next_page_offset: int | str | None = None
 
+
 # The option that sets the width of each kind of quantization, and its default.
 _WIDTH_OPTIONS = {
     "binary": ("encoding", "one_bit"),

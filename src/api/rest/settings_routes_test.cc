@@ -49,6 +49,13 @@ TEST_F(SettingsRoutesTest, TuningHintsAreMergedAndShown) {
   EXPECT_THAT(Info(), HasSubstr(R"("quantization_config":{"product":{"compression":"x8"}})"));
 }
 
+TEST_F(SettingsRoutesTest, QuantizationThatWasReplacedIsNotShown) {
+  Change(R"({"vectors":{"a":{"quantization_config":{"turbo":{"bits":"bits2"}}}}})");
+  EXPECT_THAT(Info(), HasSubstr(R"({"turbo":{"bits":"bits2"}})"));
+  Change(R"({"quantization_config":{"binary":{}}})");
+  EXPECT_THAT(Info(), ::testing::Not(HasSubstr("turbo")));
+}
+
 TEST_F(SettingsRoutesTest, OnDiskIsShownOnceItIsSet) {
   EXPECT_THAT(Info(), HasSubstr(R"("a":{"size":2,"distance":"Dot"})"));
   for (const char* value : {"false", "true", "false"}) {

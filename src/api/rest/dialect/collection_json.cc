@@ -379,15 +379,33 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
   json->End('}');
 }
 
+// Hides the quantization that a request sent if it does not describe the codes in use. A later
+// request may have changed them, and earlier releases used 8-bit codes for every kind.
+void HideStaleQuantization(const CollectionConfig& config, TuningHints* hints) {
+  const auto hide_unless = [hints](const std::string& path, Quantization actual) {
+    JsonReader json(hints->Get(path));
+    IndexSettings sent;
+    const bool holds = ReadQuantization(&json, &sent).ok() && sent.quantization == actual;
+    if (!holds) hints->Hide(path);
+    return holds;
+  };
+  const Quantization common = CommonSettings(config).quantization;
+  for (const VectorConfig& vector : config.vectors) {
+    if (vector.is_sparse()) continue;
+    const bool has_own =
+        hide_unless("vectors/" + vector.name + "/quantization_config", vector.quantization);
+    if (!has_own && vector.quantization == common)
+      hide_unless("config/quantization_config", common);
+  }
+}
+
 void WriteConfig(const gateway::CollectionReport& report, JsonWriter* json) {
   TuningHints hints(report.info.attributes.tuning_hints);
   for (const VectorConfig& vector : report.info.config.vectors) {
     if (vector.on_disk) hints.Hide("vectors/" + vector.name + "/on_disk");
     if (vector.datatype != Datatype::kFloat32) hints.Hide("vectors/" + vector.name + "/datatype");
-    if (vector.is_sparse() || vector.quantization != Quantization::kNone) continue;
-    hints.Hide("config/quantization_config");
-    hints.Hide("vectors/" + vector.name + "/quantization_config");
   }
+  HideStaleQuantization(report.info.config, &hints);
   std::string config;
   JsonWriter writer(&config);
   WriteConfigMembers(report, hints, &writer);

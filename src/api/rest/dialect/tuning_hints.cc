@@ -211,6 +211,11 @@ bool TuningHints::HasAny(const std::string& prefix) const {
   return first != values_.end() && first->first.starts_with(prefix);
 }
 
+std::string_view TuningHints::Get(const std::string& path) const {
+  const auto found = values_.find(path);
+  return found != values_.end() ? std::string_view(found->second) : "null";
+}
+
 std::string TuningHints::Overlay(const std::string& prefix, std::string_view object) const {
   if (!HasAny(prefix)) return std::string(object);
   StatusOr<RawMembers> members = RawMembersOf(object, NullMember::kSets);

@@ -28,6 +28,8 @@ class TuningHints {
 
   // Hides a hint that contradicts a real setting.
   void Hide(const std::string& path) { values_.erase(path); }
+  // Returns the JSON text of a hint, or "null".
+  std::string_view Get(const std::string& path) const;
   // Returns the JSON object `object` with the hints below `prefix` added or replaced.
   std::string Overlay(const std::string& prefix, std::string_view object) const;
 

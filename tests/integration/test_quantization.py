@@ -1,0 +1,103 @@
+"""Low-bit codes through the REST API: selecting, searching, restarting and changing them."""
+
+import random
+import time
+
+import pytest
+
+DIMENSION = 96
+COUNT = 1300  # An index needs 1,024 vectors to have codes.
+PATH = "/collections/quantized"
+RANDOM = random.Random(1)
+ROWS = [[round(RANDOM.gauss(0, 1), 3) for _ in range(DIMENSION)] for _ in range(COUNT + 5)]
+QUERIES = ROWS[COUNT:]
+BINARY = {"binary": {"always_ram": True}}
+
+
+def call(server, method, path, body=None):
+    code, response = server.http(method, PATH + path, body)
+    assert code == 200, response
+    return response["result"]
+
+
+def search(server, query, **params):
+    """Returns {id: score} for the ten nearest even points."""
+    even = {"must": [{"key": "even", "match": {"value": True}}]}
+    body = {"query": query, "filter": even, "params": params}
+    return {
+        hit["id"]: hit["score"] for hit in call(server, "POST", "/points/query", body)["points"]
+    }
+
+
+def estimation_error(server):
+    """Returns the mean error of scores that are not rescored, which reveals the codes in use."""
+    errors = []
+    for query in QUERIES:
+        for row, score in search(server, query, quantization={"rescore": False}).items():
+            errors.append(abs(score - sum(a * b for a, b in zip(query, ROWS[row], strict=True))))
+    return sum(errors) / len(errors)
+
+
+def wait_for_error(server, low, high):
+    deadline = time.monotonic() + 60
+    while not low <= (error := estimation_error(server)) <= high:
+        assert time.monotonic() < deadline, f"the error is {error}, not {low} to {high}"
+        time.sleep(0.05)
+
+
+def assert_finds_the_nearest(server, **params):
+    found = 0
+    for query in QUERIES:
+        exact = search(server, query, exact=True)
+        found += len(exact.items() & search(server, query, **params).items())
+    assert found >= 0.95 * 10 * len(QUERIES)
+
+
+def test_low_bit_codes_survive_a_restart_and_can_be_changed(server):
+    vectors = {"size": DIMENSION, "distance": "Dot", "on_disk": True}
+    call(server, "PUT", "", {"vectors": vectors, "quantization_config": BINARY, "shard_number": 1})
+    assert call(server, "GET", "")["config"]["quantization_config"] == BINARY
+    points = [{"id": i, "vector": ROWS[i], "payload": {"even": i % 2 == 0}} for i in range(COUNT)]
+    call(server, "PUT", "/points", {"points": points})
+    wait_for_error(server, 3, 15)
+    assert_finds_the_nearest(server)
+    assert_finds_the_nearest(server, quantization={"oversampling": 4})
+    assert_finds_the_nearest(server, quantization={"ignore": True, "rescore": False})
+
+    deleted = list(search(server, QUERIES[0]))
+    call(server, "POST", "/points/delete", {"points": deleted})
+    server.restart()
+    wait_for_error(server, 3, 15)
+    assert_finds_the_nearest(server)
+    assert not search(server, QUERIES[0]).keys() & deleted
+
+    for config, low, high in (
+        ({"product": {"compression": "x8"}}, 0.3, 1.5),
+        ({"scalar": {"type": "int8"}}, 0, 0.001),  # 8-bit codes are always rescored
+    ):
+        call(server, "PATCH", "", {"quantization_config": config})
+        assert call(server, "GET", "")["config"]["quantization_config"] == config
+        wait_for_error(server, low, high)
+        assert_finds_the_nearest(server)
+
+
+@pytest.mark.parametrize(("oversampling", "is_accepted"), [(0.5, False), (2, True), (3, False)])
+def test_oversampling_is_limited(shared_server, oversampling, is_accepted):
+    path = f"/collections/oversampling{oversampling}"
+    limits = {"enabled": True, "search_max_oversampling": 2}
+    settings = {"vectors": {"size": 2, "distance": "Dot"}, "strict_mode_config": limits}
+    assert shared_server.http("PUT", path, settings)[0] == 200
+    body = {"query": [1, 2], "params": {"quantization": {"oversampling": oversampling}}}
+    status, response = shared_server.http("POST", path + "/points/query", body)
+    assert (status == 200) == is_accepted, response
+    assert status == 200 or "oversampling" in response["status"]["error"]
+
+
+def test_low_bit_codes_need_cluster_version_3(make_server):
+    server = make_server("--cluster-version-max", "2")
+    server.start()
+    settings = {"vectors": {"size": DIMENSION, "distance": "Dot"}}
+    code, response = server.http("PUT", PATH, settings | {"quantization_config": BINARY})
+    assert code != 200 and "requires cluster version 3" in response["status"]["error"]
+    call(server, "PUT", "", settings)
+    assert search(server, QUERIES[0], quantization={"oversampling": 2}) == {}
