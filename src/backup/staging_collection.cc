@@ -9,6 +9,7 @@
 #include "base/logging.h"
 #include "base/random.h"
 #include "base/sync_call.h"
+#include "model/cluster_version.h"
 
 namespace vectron::backup {
 namespace {
@@ -64,6 +65,12 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const Clu
                                                                        Job* job,
                                                                        CollectionConfig config,
                                                                        Duration lease) {
+  // A backup may come from a cluster with a higher version.
+  for (const VectorConfig& vector : config.vectors) {
+    if (!IsLowBit(vector.quantization)) continue;
+    VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster->ReadMap(job));
+    VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kLowBitCodes, map->cluster_version));
+  }
   std::unique_ptr<StagingCollection> staging(new StagingCollection(cluster, job));
   config.name = staging->name_;
   VECTRON_ASSIGN_OR_RETURN(staging->info_, job->Await<cluster::CollectionInfo>([&](auto done) {

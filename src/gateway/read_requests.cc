@@ -273,11 +273,14 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
   }
   // Older workers would reject these options, which older gateways accept and ignore.
   if (!IsEnabled(feature::kQuantizationParams, collection.map->cluster_version)) {
-    if (changed.empty()) changed = queries_.all();
-    for (SearchQuery& query : changed) {
-      query.params.clear_ignore_quantization();
-      query.params.clear_skip_rescoring();
-      query.params.clear_oversampling();
+    for (size_t i = 0; i < queries_.size(); ++i) {
+      const model::SearchParams& params = queries_[i].params;
+      if (!params.ignore_quantization() && !params.skip_rescoring() && params.oversampling() == 0)
+        continue;
+      if (changed.empty()) changed = queries_.all();
+      changed[i].params.clear_ignore_quantization();
+      changed[i].params.clear_skip_rescoring();
+      changed[i].params.clear_oversampling();
     }
   }
   sent_queries_ = changed.empty() ? queries_ : cluster::SharedQueries(std::move(changed));

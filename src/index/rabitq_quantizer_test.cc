@@ -62,6 +62,15 @@ TEST(RandomRotation, PreservesInnerProductsAndSpreadsEveryAxis) {
   }
 }
 
+// Saved codes are meaningless under another rotation.
+TEST(RandomRotation, NeverChanges) {
+  std::vector<float> vector(96);
+  std::iota(vector.begin(), vector.end(), 0.0f);
+  RandomRotation(vector.size()).Apply(vector.data());
+  EXPECT_NEAR(vector[0], 83.230, 0.01);
+  EXPECT_NEAR(vector[95], 113.117, 0.01);
+}
+
 TEST(PackedKernels, MatchTheDefinitionOnEveryInstructionSet) {
   constexpr size_t kRows = 7;
   Random random(2);
