@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <cmath>
 #include <cstring>
+#include <functional>
 
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/hnsw_index.h"
@@ -143,6 +144,47 @@ INSTANTIATE_TEST_SUITE_P(Widths, LowBitIndex,
                          [](const auto& info) {
                            return std::string(QuantizationName(info.param.first));
                          });
+
+TEST(LowBitRecall, HoldsOnDataThatIsHardForOneBit) {
+  struct Case {
+    const char* name;
+    Metric metric;
+    std::function<float(size_t row, float value, float shared)> change;
+  };
+  const Case cases[] = {
+      {"varied norms", Metric::kDot,
+       [](size_t row, float x, float) { return x * static_cast<float>(1 << row % 11); }},
+      {"tiny products", Metric::kDot, [](size_t, float x, float) { return x * 1e-15f; }},
+      {"huge distances", Metric::kL2, [](size_t, float x, float) { return x * 1e25f; }},
+      {"zero vectors", Metric::kCosine,
+       [](size_t row, float x, float) { return row % 7 == 0 ? 0 : x; }},
+      {"duplicates", Metric::kL2, [](size_t, float, float shared) { return shared; }},
+      {"near duplicates", Metric::kCosine,
+       [](size_t, float x, float shared) { return shared + x / 100; }},
+  };
+  constexpr size_t kGroupCount = 5;
+  const testing::Vectors original = testing::ClusteredVectors(1420, kLowBitDimension, 4);
+  for (const Case& each : cases) {
+    testing::Vectors vectors = original;
+    for (size_t row = 0; row < vectors.size(); ++row) {
+      for (size_t d = 0; d < kLowBitDimension; ++d) {
+        vectors[row][d] = each.change(row, original[row][d], original[row % kGroupCount][d]);
+      }
+    }
+    const testing::Vectors queries(vectors.end() - 20, vectors.end());
+    vectors.resize(vectors.size() - queries.size());
+    const auto index = testing::CreateOrDie(LowBitOptions(Quantization::kRabitq1, each.metric));
+    testing::PutAll(*index, vectors);
+    testing::LinkAll(*index);
+    size_t found_count = 0;
+    for (const std::vector<float>& query : queries) {
+      const float last = testing::SearchOrDie(*index, query, {.exact = true}).back().distance;
+      for (const Hit& hit : testing::SearchOrDie(*index, query, {}))
+        found_count += hit.distance <= last;
+    }
+    EXPECT_GE(found_count, 190u) << each.name;
+  }
+}
 
 TEST(LowBitMemory, OneBitIndexOfLargeEmbeddingsFitsIn450BytesPerVector) {
   IndexOptions options = LowBitOptions(Quantization::kRabitq1, Metric::kCosine);
