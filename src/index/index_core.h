@@ -44,13 +44,13 @@ struct IndexCore {
   // Returns a scorer for graph construction, which can also fall back to floats. Neighbors must not
   // be selected with codes that cannot distinguish them.
   Scorer MakeLinkScorer() const {
-    return MakeScorerIf([](const CodeSet& set) {
+    return MakeScorerIf([this](const CodeSet& set) {
       return set.fallback_tracker.ShouldTryCodes(BuildFallbackRateMax(set));
     });
   }
   // Returns a scorer for link repair, which has no fallback.
   Scorer MakeRepairScorer() const {
-    return MakeScorerIf([](const CodeSet& set) {
+    return MakeScorerIf([this](const CodeSet& set) {
       return set.fallback_tracker.fallback_rate() <= BuildFallbackRateMax(set);
     });
   }
@@ -65,10 +65,10 @@ struct IndexCore {
   }
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
-  // Maximum fallback rate at which codes are used to modify the graph. Low-bit codes are chosen
-  // to keep the full vectors out of memory, so building on floats is a last resort for them.
-  static double BuildFallbackRateMax(const CodeSet& set) {
-    return set.rabitq != nullptr ? 0.25 : 0.02;
+  // Maximum fallback rate at which codes are used to modify the graph. Building on floats is a last
+  // resort if they are on disk, which is also what low-bit codes are chosen for.
+  double BuildFallbackRateMax(const CodeSet& set) const {
+    return external != nullptr || set.rabitq != nullptr ? 0.25 : 0.02;
   }
 
   const IndexOptions options;
