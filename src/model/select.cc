@@ -54,7 +54,8 @@ Select SelectPaths(std::vector<PayloadPath> paths) {
       if (step.kind == Kind::kElement) step = {.kind = Kind::kEveryElement};
     }
   }
-  return {.payload = !paths.empty(), .payload_include = std::move(paths)};
+  const bool has_paths = !paths.empty();
+  return {.payload = has_paths, .payload_include = std::move(paths)};
 }
 
 Select UnionOf(Select a, const Select& b) {
