@@ -67,6 +67,7 @@ INSTANTIATE_TEST_SUITE_P(Index, Stress,
                          ::testing::Values(Kind{Metric::kL2, Quantization::kSq8},
                                            Kind{Metric::kCosine, Quantization::kSq8},
                                            Kind{Metric::kManhattan, Quantization::kSq8},
+                                           Kind{Metric::kCosine, Quantization::kRabitq2},
                                            Kind{Metric::kL2, Quantization::kNone}),
                          [](const auto& info) {
                            return std::string(MetricName(info.param.metric)) + "_" +
@@ -74,17 +75,16 @@ INSTANTIATE_TEST_SUITE_P(Index, Stress,
                          });
 
 TEST_P(Stress, AllOperationsRunConcurrently) {
-  constexpr uint32_t kDimension = 24;
-  constexpr size_t kPoints = 400;
+  constexpr size_t kPoints = 1300;  // Enough to train a quantizer.
   IndexOptions options;
-  options.dimension = kDimension;
+  options.dimension = IsLowBit(GetParam().quantization) ? 72 : 24;
   options.metric = GetParam().metric;
   options.quantization = GetParam().quantization;
   options.ef_construction = 60;
   const auto index = MakeIndex(options);
 
   // The data drifts, which forces the quantizer to be retrained.
-  const Vectors vectors = ClusteredVectors(4000, kDimension, 1);
+  const Vectors vectors = ClusteredVectors(4000, options.dimension, 1);
   const auto vector_of = [&](uint64_t version) {
     std::vector<float> vector = vectors[version % vectors.size()];
     for (float& x : vector) x *= 1.0f + static_cast<float>(version / 1000);
