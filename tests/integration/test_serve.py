@@ -125,7 +125,7 @@ def test_both_interfaces_drain_within_one_deadline(make_server):
 
 
 @pytest.mark.parametrize(
-    "half",
+    "partial",
     [b"GET / HT", b"PUT /collections/x HTTP/1.1\r\nHost: x\r\nContent-Length: 9\r\n\r\n{", None],
 )
 def test_incomplete_rest_request_does_not_delay_shutdown(server, partial):
