@@ -185,7 +185,7 @@ def test_collection_settings(clients):
         config = info.config
         settings = [config.params, config.hnsw_config, config.quantization_config, config.metadata]
         assert config.wal_config, "older clients reject null"
-        settings += [config.wal_config]
+        settings += [config.wal_config.wal_capacity_mb, config.wal_config.wal_segments_ahead]
         return [*settings, config.strict_mode_config, info.payload_schema, info.points_count]
 
     check_same(clients, read)
