@@ -68,18 +68,14 @@ def load(server, args, directory):
     if args.quantization:
         config["quantization_config"] = args.quantization
     rest.Connection(server).call("PUT", COLLECTION, config)
-    path, seconds = directory / "base.fvecs", 0
+    path = directory / "base.fvecs"
     for first in range(0, args.count, CHUNK_ROWS):
-        # Row numbers become ids, so the rows that are already loaded stay as a hole in the file.
-        with open(path, "wb") as file:
-            file.write(args.dimension.to_bytes(4, "little"))
-            file.truncate(first * 4 * (args.dimension + 1))
         write_vectors(path, min(CHUNK_ROWS, args.count - first), args.dimension, 1 + first)
-        flags = ["--input", path, "--first-row", first, "--batch", 100, "--retry-seconds", 600]
-        begin = time.monotonic()
-        server.bench("ingest", *flags, "--wait-indexed", "--quiet", timeout_s=TIMEOUT_S)
-        seconds += time.monotonic() - begin
-        reporting.say(f"indexed {min(first + CHUNK_ROWS, args.count):,} vectors")
+    reporting.say(f"loading and indexing {args.count:,} vectors")
+    flags = ["--input", path, "--batch", 100, "--retry-seconds", 600]
+    begin = time.monotonic()
+    server.bench("ingest", *flags, "--wait-indexed", "--quiet", timeout_s=TIMEOUT_S)
+    seconds = time.monotonic() - begin
     path.unlink()
     return seconds
 
