@@ -70,7 +70,12 @@ bool IsShardFailure(const Status& status) {
 
 Status AnnotateWithShard(const cluster::ShardInfo& shard, const Status& status) {
   const std::string name = fmt::format("shard {}", shard.id.value());
-  const bool is_named = MessageOf(status).find(name) != std::string_view::npos;
+  const std::string_view message = MessageOf(status);
+  const size_t found = message.find(name);
+  // "shard 1" is also a prefix of "shard 12".
+  const bool is_named =
+      found != std::string_view::npos &&
+      message.find_first_of("0123456789", found + name.size()) != found + name.size();
   return is_named || !IsShardFailure(status) ? status : Annotate(status, name);
 }
 
