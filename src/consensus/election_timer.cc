@@ -83,7 +83,8 @@ bool ElectionTimer::IsCongested() const {
 // check (Raft thesis section 6.2). Heartbeats keep their pace, because other links may be clear.
 Status ElectionTimer::Tick() {
   if (!IsCongested()) return node_->Tick();
-  if (++congested_ticks_ % heartbeat_ticks_ == 0) VECTRON_RETURN_IF_ERROR(node_->Ping());
+  if (++congested_ticks_ % heartbeat_ticks_ == 0)
+    VECTRON_RETURN_IF_ERROR(node_->BroadcastHeartbeat());
   return congested_ticks_ % FailureDetector::kCongestionFactor == 0 ? node_->Tick() : OkStatus();
 }
 

@@ -128,7 +128,7 @@ absl::Status RawNode::Step(std::string_view message) {
 absl::Status RawNode::Tick() { return core_->ToStatus(core_->node->tick()); }
 absl::Status RawNode::Campaign() { return core_->ToStatus(core_->node->campaign()); }
 absl::Status RawNode::ForgetLeader() { return core_->ToStatus(core_->node->forget_leader()); }
-absl::Status RawNode::Ping() { return core_->ToStatus(core_->node->ping()); }
+absl::Status RawNode::BroadcastHeartbeat() { return core_->ToStatus(core_->node->ping()); }
 
 absl::Status RawNode::Propose(
     const std::vector<std::pair<std::string_view, std::string_view>>& proposals) {

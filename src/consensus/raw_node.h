@@ -131,7 +131,7 @@ class RawNode {
   // Forgets a crashed leader without starting a new term.
   absl::Status ForgetLeader();
   // Sends heartbeats to all followers immediately.
-  absl::Status Ping();
+  absl::Status BroadcastHeartbeat();
   // Proposes (context, data) pairs, either all or none. On success they are the last log entries.
   absl::Status Propose(const std::vector<std::pair<std::string_view, std::string_view>>& proposals);
   // Proposes a change to exactly the voters and learners of `target`. Uses joint consensus if more

@@ -153,8 +153,8 @@ struct RecoverShard {
   bool operator==(const RecoverShard&) const = default;
 };
 
-// What the lost majority may have used beyond anything that the survivors know of. Recovery skips
-// this many ids, and kRecoveryVersionGap map versions.
+// Upper bounds on the ids that the lost majority may have allocated without the survivors'
+// knowledge. Recovery skips this many ids, and kRecoveryVersionGap map versions.
 inline constexpr uint64_t kRecoveryIdGap = 1'000'000;
 inline constexpr uint64_t kRecoveryNodeGap = 1'000;
 
@@ -164,7 +164,8 @@ inline constexpr uint64_t kRecoveryNodeGap = 1'000;
 struct RecoverPlacement {
   cluster::ShardReplica member;
   std::vector<NodeId> lost_nodes;
-  // A map that the survivor had missed, from CatalogOfMap. It replaces that part of the catalog.
+  // A cluster map that is newer than the survivor's catalog, converted by CatalogOfMap. It
+  // overwrites the fields that a map contains.
   std::optional<Catalog> newer = {};
 
   bool operator==(const RecoverPlacement&) const = default;
@@ -174,14 +175,15 @@ struct RecoverPlacement {
 using FenceScopes = std::map<std::string, FenceScope>;
 using FenceVersions = std::map<std::string, uint64_t>;
 
-// Marks collections as changing and raises their shards' fences to the new map version.
+// Flags a pending change on each collection, and raises its fence to the new map version. Its
+// shards then reject requests that were routed with an older map.
 struct RaiseFences {
   FenceScopes scopes;
 
   bool operator==(const RaiseFences&) const = default;
 };
 
-// Clears the marks of collections that still have these fences. The fences stay.
+// Clears the pending flag of each collection whose fence still matches. Fences are not lowered.
 struct AbortChanges {
   FenceVersions fences;
 
@@ -202,8 +204,9 @@ struct Command {
                ChangeSettings, ChangeAliases, RaiseFences, AbortChanges, CreateApiKey, RevokeApiKey,
                PublishCollection, RecoverPlacement>
       body;
-  // If set, the command fails with STALE_EPOCH unless these are exactly the fences that it needs;
-  // success clears their collections' marks. A change of settings raises the fence once more.
+  // The fences that the shards have applied. If set, the command fails with STALE_EPOCH unless they
+  // are the current fences of the collections that it affects, and success clears the pending
+  // flags. A change of settings raises the fence again when it commits.
   std::optional<FenceVersions> enforced_fences = {};
 
   bool operator==(const Command&) const = default;

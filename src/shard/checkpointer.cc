@@ -78,7 +78,7 @@ bool Checkpointer::RunCheckpoint(CheckpointRule rule) {
 Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short) {
   MutexLock serial(mutex_);
   const std::shared_ptr<ShardState> state = states_.Shared();
-  PointIndex::CutPtr cut;  // must be destroyed before `state`
+  PointIndex::SnapshotPtr index_snapshot;  // must be destroyed before `state`
   LogIndex applied;
   CheckpointPolicy& policy = state->checkpoint_policy;
   CheckpointPolicy::Observed observed;
@@ -92,16 +92,16 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short)
     const bool is_due = rule != CheckpointRule::kIfDue || policy.IsDue(observed, clock_.Now());
     if (!unchanged && is_due) {
       state->restart_reservation.BeginCheckpoint(state->index->MemoryBytes());
-      cut = state->index->MakeCut();
+      index_snapshot = state->index->TakeSnapshot();
     }
   }
   // Flush the store first, because an index checkpoint that is ahead of the store is unusable.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
   const LogIndex last(state->checkpoint_applied);
-  if (cut != nullptr) {
+  if (index_snapshot != nullptr) {
     VECTRON_RETURN_IF_ERROR(MakeRoomForCheckpoint(state.get(), observed.vector_count, when_short));
     VECTRON_RETURN_IF_ERROR(
-        state->checkpoints.Write(*state->index, *cut, applied, bytes_per_second_max_));
+        state->checkpoints.Write(*state->index, *index_snapshot, applied, bytes_per_second_max_));
     policy.SetCheckpoint(observed, clock_.Now());
     state->restart_reservation.EndCheckpoint();
   } else if (unchanged && applied > last) {

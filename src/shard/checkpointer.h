@@ -35,7 +35,7 @@ enum class WhenDiskIsShort {
 // the store on disk. ShardState::checkpoint_applied advances only once the checkpoint is on disk.
 //
 // Thread-safe. Checkpoints run one at a time. They hold the apply mutex only to take a consistent
-// cut of the index, not during I/O.
+// snapshot of the index, not during I/O.
 class Checkpointer {
  public:
   // `states` and `background` must outlive this object. Stop `background` before destroying it.

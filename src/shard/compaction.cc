@@ -71,12 +71,12 @@ Status Compaction::Begin() {
 }
 
 Status Compaction::PurgeIndex() {
-  PointIndex::CutPtr cut;
+  PointIndex::SnapshotPtr index_snapshot;
   {
     MutexLock lock(states_.apply_mutex());
-    cut = state_->index->MakeCut();
+    index_snapshot = state_->index->TakeSnapshot();
   }
-  while (!state_->index->PurgeDeleted(*cut)) {
+  while (!state_->index->PurgeDeleted(*index_snapshot)) {
     VECTRON_RETURN_IF_ERROR(CheckActive());
     if (!DoIndexWork(kBatchCount)) SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
   }

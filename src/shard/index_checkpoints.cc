@@ -102,12 +102,12 @@ StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
   return std::optional<Loaded>();
 }
 
-Status IndexCheckpoints::Write(const PointIndex& index, const PointIndex::Cut& cut,
+Status IndexCheckpoints::Write(const PointIndex& index, const PointIndex::Snapshot& snapshot,
                                LogIndex applied, uint64_t bytes_per_second_max) {
   const std::string temporary = fmt::format("{}/{}", dir_, kTemporaryName);
   VECTRON_RETURN_IF_ERROR(storage::RemoveTree(temporary));
   VECTRON_RETURN_IF_ERROR(MakeDirectories(temporary));
-  auto files = index.WriteFiles(cut, temporary, bytes_per_second_max);
+  auto files = index.WriteFiles(snapshot, temporary, bytes_per_second_max);
   Status status = files.status();
   if (status.ok()) status = Publish(temporary, applied, *std::move(files));
   // Remove the partial checkpoint, since the failure may be a full disk.

@@ -29,8 +29,8 @@ class IndexCheckpoints {
   StatusOr<std::optional<Loaded>> Load(const Schema& schema, ReadEpochs* epochs,
                                        const IndexResources& resources, LogIndex applied_max);
 
-  // Writes `cut`, which reflects the log up to `applied`, and removes all other checkpoints.
-  Status Write(const PointIndex& index, const PointIndex::Cut& cut, LogIndex applied,
+  // Writes `snapshot`, which reflects the log up to `applied`, and removes all other checkpoints.
+  Status Write(const PointIndex& index, const PointIndex::Snapshot& snapshot, LogIndex applied,
                uint64_t bytes_per_second_max);
 
   // Relabels the checkpoint at `from` as `applied`. The index must not have changed in between.

@@ -21,7 +21,8 @@ constexpr std::string_view kIdsMagic = "VTRNKEYS";
 constexpr uint32_t kIdsFormat = 1;
 constexpr std::string_view kIdsFile = "ids";
 
-// The name includes the slot's log index, so that a vector never loads its predecessor's file.
+// The name includes the log index at which the vector was added, so that a reused vector number
+// never loads the file of a removed vector.
 std::string FileOf(size_t number, const Schema& schema) {
   const VectorConfig& config = schema.vector(number);
   const uint64_t since = schema.slot(number).since;
@@ -71,21 +72,21 @@ bool HasRepeated(const std::vector<index::Hit>& hits) {
 
 }  // namespace
 
-class PointIndex::Cut {
+class PointIndex::Snapshot {
  public:
-  Cut(KeyPool* pool, uint64_t frozen) : frozen_keys(frozen), pool_(pool) {}
-  ~Cut() { pool_->Thaw(); }
-  Cut(const Cut&) = delete;
-  Cut& operator=(const Cut&) = delete;
+  Snapshot(KeyPool* pool, uint64_t frozen) : frozen_keys(frozen), pool_(pool) {}
+  ~Snapshot() { pool_->Thaw(); }
+  Snapshot(const Snapshot&) = delete;
+  Snapshot& operator=(const Snapshot&) = delete;
 
-  std::vector<std::unique_ptr<NamedIndex::Snapshot>> snapshots;  // Indexed by vector number.
+  std::vector<std::unique_ptr<NamedIndex::Snapshot>> indexes;  // Indexed by vector number.
   const uint64_t frozen_keys;
 
  private:
   KeyPool* const pool_;
 };
 
-void PointIndex::CutDeleter::operator()(Cut* cut) const { delete cut; }
+void PointIndex::SnapshotDeleter::operator()(Snapshot* snapshot) const { delete snapshot; }
 
 PointIndex::~PointIndex() = default;
 
@@ -161,7 +162,7 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
   std::unique_ptr<PointIndex> next(new PointIndex(schema, epochs_));
   next->pool_ = pool_;
   next->fields_.resize(schema.size());
-  const std::shared_ptr<Rebuild> second = rebuild();
+  const std::shared_ptr<Rebuild> pending = rebuild();
   for (size_t number = 0; number < schema.size(); ++number) {
     const VectorConfig& config = schema.vector(number);
     Field& field = next->fields_[number];
@@ -169,8 +170,8 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
       VECTRON_ASSIGN_OR_RETURN(field, MakeField(number, config, resources));
     } else if (WithIndexSettings(config, schema_.vector(number)) == config) {
       field = fields_[number];
-    } else if (second != nullptr && second->number == number && second->config == config) {
-      field = second->field;
+    } else if (pending != nullptr && pending->number == number && pending->config == config) {
+      field = pending->field;
     } else {
       VECTRON_CHECK(Stats(number).live_count == 0);
       VECTRON_ASSIGN_OR_RETURN(field, MakeField(number, config, resources));
@@ -208,38 +209,38 @@ void PointIndex::SetRebuild(std::shared_ptr<Rebuild> next) {
 }
 
 std::optional<PointIndex::RebuildProgress> PointIndex::rebuild_progress() const {
-  const std::shared_ptr<Rebuild> second = rebuild();
-  if (second == nullptr) return std::nullopt;
-  return RebuildProgress{second->number, second->config, second->field.index->Stats()};
+  const std::shared_ptr<Rebuild> pending = rebuild();
+  if (pending == nullptr) return std::nullopt;
+  return RebuildProgress{pending->number, pending->config, pending->field.index->Stats()};
 }
 
 Status PointIndex::BeginRebuild(size_t number, const VectorConfig& config,
                                 const IndexResources& resources) {
-  auto second = std::make_shared<Rebuild>();
-  second->number = number;
-  second->config = config;
-  VECTRON_ASSIGN_OR_RETURN(second->field, MakeField(number, config, resources));
-  SetRebuild(std::move(second));
+  auto pending = std::make_shared<Rebuild>();
+  pending->number = number;
+  pending->config = config;
+  VECTRON_ASSIGN_OR_RETURN(pending->field, MakeField(number, config, resources));
+  SetRebuild(std::move(pending));
   return OkStatus();
 }
 
 Status PointIndex::CopyToRebuild(const PointId& id, VectorView vector) {
-  const std::shared_ptr<Rebuild> second = rebuild();
-  VECTRON_CHECK(second != nullptr);
+  const std::shared_ptr<Rebuild> pending = rebuild();
+  VECTRON_CHECK(pending != nullptr);
   const uint32_t hash = IdTable::HashOf(id);
-  if (FindSlot(second->field, id, hash) != kNoSlot) return OkStatus();
+  if (FindSlot(pending->field, id, hash) != kNoSlot) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const uint64_t label, LabelFor(id, hash));
-  VECTRON_ASSIGN_OR_RETURN(const Slot slot, second->field.index->Put(vector, label));
-  second->field.ids->Insert(hash, slot);
+  VECTRON_ASSIGN_OR_RETURN(const Slot slot, pending->field.index->Put(vector, label));
+  pending->field.ids->Insert(hash, slot);
   return OkStatus();
 }
 
 void PointIndex::MirrorWrite(const Field& field, uint32_t hash, uint64_t label,
                              const VectorView* vector) {
-  const std::shared_ptr<Rebuild> second = rebuild();
-  if (second == nullptr || &fields_[second->number] != &field) return;
-  NamedIndex& mirror = *second->field.index;
-  IdTable& ids = *second->field.ids;
+  const std::shared_ptr<Rebuild> pending = rebuild();
+  if (pending == nullptr || &fields_[pending->number] != &field) return;
+  NamedIndex& mirror = *pending->field.index;
+  IdTable& ids = *pending->field.ids;
   const Slot old = ids.Find(hash, [&](Slot slot) { return mirror.Label(slot) == label; });
   if (old != kNoSlot) {
     ids.Erase(hash, old);
@@ -248,7 +249,7 @@ void PointIndex::MirrorWrite(const Field& field, uint32_t hash, uint64_t label,
   if (vector == nullptr) return;
   const StatusOr<Slot> slot = mirror.Put(*vector, label);
   if (slot.ok()) return ids.Insert(hash, *slot);
-  VECTRON_LOG_WARN("abandoning the index rebuild of vector \"{}\": {}", second->config.name,
+  VECTRON_LOG_WARN("abandoning the index rebuild of vector \"{}\": {}", pending->config.name,
                    slot.status().ToString());
   CancelRebuild();
 }
@@ -263,7 +264,7 @@ Slot PointIndex::FindSlot(const Field& field, const PointId& id, uint32_t hash) 
   return field.ids->Find(hash, [&](Slot slot) { return IsLabelOf(field.index->Label(slot), id); });
 }
 
-// The second index of a rebuild is not searched, so it can do without replaced vectors.
+// An index that is being rebuilt serves no searches, so it need not retain old vectors.
 void PointIndex::RetainVectors(const PointId& id) {
   for (const Field& field : fields_) {
     if (field.stored == nullptr) continue;
@@ -401,10 +402,10 @@ Status PointIndex::Relocate(size_t number, const PointId& id, VectorView vector,
   return Replace(number, hash, old, fields_[number].index->Label(old), vector, observer);
 }
 
-bool PointIndex::PurgeDeleted(const Cut& cut) {
+bool PointIndex::PurgeDeleted(const Snapshot& snapshot) {
   bool is_done = true;
   for (size_t number = 0; number < fields_.size(); ++number) {
-    is_done &= fields_[number].index->PurgeDeleted(*cut.snapshots[number]);
+    is_done &= fields_[number].index->PurgeDeleted(*snapshot.indexes[number]);
   }
   return is_done;
 }
@@ -424,10 +425,10 @@ void PointIndex::Reclaim() {
   }
 }
 
-PointIndex::CutPtr PointIndex::MakeCut() {
-  CutPtr cut(new Cut(pool_.get(), pool_->Freeze()));
-  for (const Field& field : fields_) cut->snapshots.push_back(field.index->TakeSnapshot());
-  return cut;
+PointIndex::SnapshotPtr PointIndex::TakeSnapshot() {
+  SnapshotPtr snapshot(new Snapshot(pool_.get(), pool_->Freeze()));
+  for (const Field& field : fields_) snapshot->indexes.push_back(field.index->TakeSnapshot());
+  return snapshot;
 }
 
 // Matches the order of PointId: integers, then strings. Large integers and strings are compared by
@@ -510,22 +511,23 @@ bool PointIndex::DoWork(size_t count_max) {
   for (Field& field : fields_) {
     made_progress = field.index->DoWork(count_max) || made_progress;
   }
-  if (const auto second = rebuild()) made_progress |= second->field.index->DoWork(count_max);
+  if (const auto pending = rebuild()) made_progress |= pending->field.index->DoWork(count_max);
   return made_progress;
 }
 
-StatusOr<std::vector<std::string>> PointIndex::WriteFiles(const Cut& cut, const std::string& dir,
+StatusOr<std::vector<std::string>> PointIndex::WriteFiles(const Snapshot& snapshot,
+                                                          const std::string& dir,
                                                           uint64_t bytes_per_second_max) const {
   std::vector<std::string> files;
   for (size_t number = 0; number < fields_.size(); ++number) {
     files.push_back(FileOf(number, schema_));
     VECTRON_RETURN_IF_ERROR(fields_[number].index->WriteCheckpoint(
-        *cut.snapshots[number], dir + "/" + files.back(), bytes_per_second_max));
+        *snapshot.indexes[number], dir + "/" + files.back(), bytes_per_second_max));
   }
   files.emplace_back(kIdsFile);
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(
       dir + "/" + files.back(),
-      WrapWithChecksum(kIdsMagic, kIdsFormat, pool_->Serialize(cut.frozen_keys))));
+      WrapWithChecksum(kIdsMagic, kIdsFormat, pool_->Serialize(snapshot.frozen_keys))));
   return files;
 }
 

@@ -54,11 +54,11 @@ class PointIndex {
 
   // A point-in-time view of the index, for writing a checkpoint. Destroying it, on any thread,
   // thaws the key pool. Must not outlive the index.
-  class Cut;
-  struct CutDeleter {
-    void operator()(Cut* cut) const;
+  class Snapshot;
+  struct SnapshotDeleter {
+    void operator()(Snapshot* snapshot) const;
   };
-  using CutPtr = std::unique_ptr<Cut, CutDeleter>;
+  using SnapshotPtr = std::unique_ptr<Snapshot, SnapshotDeleter>;
 
   // `epochs` tracks readers and is not owned.
   static StatusOr<std::unique_ptr<PointIndex>> Create(const Schema& schema, ReadEpochs* epochs,
@@ -96,7 +96,7 @@ class PointIndex {
   // Frees the retired ids and retained vectors that no reader can still see. Cheap if there are
   // none. The index must be up to date with the store.
   void Reclaim();
-  CutPtr MakeCut();
+  SnapshotPtr TakeSnapshot();
 
   // --- writer: schema changes and rebuilds (ADR 67) ---
 
@@ -141,7 +141,7 @@ class PointIndex {
   // Links vectors and repairs the graphs. Returns false if there was no work.
   bool DoWork(size_t count_max);
   // See VectorIndex::PurgeDeleted.
-  bool PurgeDeleted(const Cut& cut);
+  bool PurgeDeleted(const Snapshot& snapshot);
   // Returns the points to Relocate so that the memory of deleted vectors can be released.
   std::vector<PointId> FragmentedPoints(size_t number);
   index::IndexStats Stats(size_t number) const { return fields_[number].index->Stats(); }
@@ -158,7 +158,7 @@ class PointIndex {
   // Returns the memory that the indexes of all vectors use.
   uint64_t MemoryBytes() const;
   // Writes and syncs the checkpoint files in the existing directory `dir`. Returns their names.
-  StatusOr<std::vector<std::string>> WriteFiles(const Cut& cut, const std::string& dir,
+  StatusOr<std::vector<std::string>> WriteFiles(const Snapshot& snapshot, const std::string& dir,
                                                 uint64_t bytes_per_second_max) const;
 
  private:

@@ -20,7 +20,7 @@ class RestartReservation {
 
   // Records the current size of the index.
   void Observe(uint64_t index_bytes);
-  // Call when a checkpoint takes its cut of the index, and when that checkpoint is durable.
+  // Call when a checkpoint takes its snapshot of the index, and when that checkpoint is durable.
   void BeginCheckpoint(uint64_t index_bytes);
   void EndCheckpoint();
 
@@ -35,7 +35,8 @@ class RestartReservation {
   // Invariant: index_bytes_ <= peak_since_cut_bytes_ <= peak_bytes_.
   uint64_t index_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t peak_since_cut_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
-  uint64_t peak_bytes_ ABSL_GUARDED_BY(mutex_) = 0;  // Since the cut of the durable checkpoint.
+  uint64_t peak_bytes_ ABSL_GUARDED_BY(mutex_) =
+      0;  // Since the snapshot of the durable checkpoint.
   uint64_t reserved_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

@@ -542,19 +542,19 @@ StatusOr<StateHash> Shard::ExportSnapshot(const std::string& dir) {
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
   // Flush without the lock first, so that Apply is blocked only for the remainder.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
-  PointIndex::CutPtr cut;
+  PointIndex::SnapshotPtr index_snapshot;
   StateHash saved;
   {
     MutexLock lock(states_.apply_mutex());
     VECTRON_RETURN_IF_ERROR(state->failure);
     saved = state->hash();
-    cut = state->index->MakeCut();
+    index_snapshot = state->index->TakeSnapshot();
     VECTRON_RETURN_IF_ERROR(state->store->database().Checkpoint(dir + "/store"));
   }
   VECTRON_RETURN_IF_ERROR(
       WriteFileAtomically(dir + kIndexBytesFile, std::to_string(Stats().index_bytes)));
   IndexCheckpoints checkpoints(dir + "/index");
-  VECTRON_RETURN_IF_ERROR(checkpoints.Write(*state->index, *cut, saved.index,
+  VECTRON_RETURN_IF_ERROR(checkpoints.Write(*state->index, *index_snapshot, saved.index,
                                             options_.checkpoint_bytes_per_second_max));
   return saved;
 }

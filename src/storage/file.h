@@ -13,7 +13,7 @@ namespace vectron::storage {
 // An open regular file. Errors are DISK_FULL or INTERNAL, and include the path. Thread-safe.
 class File {
  public:
-  // Refuses symbolic links and special files. Returns the code NOT_FOUND, without a reason, if the
+  // Refuses symbolic links and special files. Returns NOT_FOUND with Reason::kNone if the
   // file does not exist.
   static StatusOr<File> OpenForReading(const std::string& path);
   // Creates the file if it is missing, and keeps its contents otherwise.

@@ -148,7 +148,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
   }
 
   // A rerouted write reuses its sequence number, so routing errors are not recorded.
-  bool Remembers(const ApplyResult& result) const override {
+  bool IsResultCached(const ApplyResult& result) const override {
     const Reason reason = ReasonOf(result.status());
     return reason != Reason::kStaleEpoch && reason != Reason::kUnavailable;
   }

@@ -227,7 +227,9 @@ uint64_t LogDisk::SizeOf(const std::string& path) const {
 
 void LogDisk::TruncateFile(const std::string& path, uint64_t size) {
   MutexLock lock(state_->mutex);
-  state_->files.at(path)->bytes.resize(size);
+  Content& content = *state_->files.at(path);
+  content.bytes.resize(size);
+  content.synced = std::min<size_t>(content.synced, size);
 }
 
 void LogDisk::FlipBit(const std::string& path, uint64_t offset) {

@@ -88,8 +88,8 @@ std::optional<std::string> RandomRun::Run() {
   if (!failure_.has_value()) CheckResponsiveness();
   if (!failure_.has_value()) CheckHibernation();
   if (!failure_.has_value()) CheckWrites();
-  // With a real state machine, the points belong to the shadow TestMachine, which crashes do not
-  // roll back.
+  // A real state machine skips the linearizability check, because reads then come from a
+  // TestMachine whose state survives simulated crashes.
   if (!failure_.has_value() && subject_ == nullptr) CheckHistory();
   if (!failure_.has_value() && subject_ != nullptr) CheckSubject();
   return failure_;
@@ -397,7 +397,8 @@ void RandomRun::CheckSubject() {
     if (!result.has_value()) {
       result = subject_->Apply(index, entry.command);
       std::vector<consensus::SessionChange> changes;
-      if (subject_->Remembers(*result)) sessions.Record(entry.session, index, *result, &changes);
+      if (subject_->IsResultCached(*result))
+        sessions.Record(entry.session, index, *result, &changes);
     }
     const std::string expected = TestMachine::FormatResult(*result);
     const auto response = responses_.find(index);

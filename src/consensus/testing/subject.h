@@ -32,7 +32,7 @@ class Subject {
   // duplicates are skipped.
   virtual consensus::ApplyResult Apply(LogIndex index, std::string_view command) = 0;
   // Returns true if a retry gets the stored result, or false if it is executed again.
-  virtual bool Remembers(const consensus::ApplyResult& /*result*/) const { return true; }
+  virtual bool IsResultCached(const consensus::ApplyResult& /*result*/) const { return true; }
   // Describes how a fully caught-up `machine` differs from the model, or returns nullopt.
   virtual std::optional<std::string> Compare(const SimMachine& machine) const = 0;
 };

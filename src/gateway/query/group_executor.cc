@@ -21,7 +21,7 @@ using Ranking = GroupCollector::Ranking;
 constexpr uint32_t kFirstCandidateCount = 128;
 // Later rounds can exclude the groups that are full, so larger rounds would read more than needed.
 constexpr uint32_t kRoundHitsMax = 16'384;
-// Bounds the scan of a field whose values, such as fractions, cannot be grouped.
+// Bounds the scan of a field whose values, such as floating-point numbers, cannot be grouped.
 constexpr int kEmptyRoundsMax = 12;
 
 // Whether the query ranks a limited set of candidates. Another filter would change that set and the
@@ -34,7 +34,7 @@ bool HasFixedCandidates(const QueryTree& tree) {
 
 // Returns how the query's scores order its hits.
 Ranking RankingOf(const QueryTree& tree, const CollectionConfig& config) {
-  if (IsMerge(tree)) return Ranking::kLargerFirst;
+  if (IsFusionOrRescore(tree)) return Ranking::kLargerFirst;
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   const bool is_ranked = ComparesVectors(tree) && (nearest == nullptr || !nearest->mmr.has_value());
   if (!is_ranked) return Ranking::kAsFound;
@@ -123,7 +123,7 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
     auto groups = groups_->Take(select_.payload, limits_.response_bytes_max);
     if (!groups.ok()) return reply_(groups.status());
     report_.groups = *std::move(groups);
-    groups_.reset();  // The report is charged instead.
+    groups_.reset();  // Frees its share of the budget; the response is charged separately.
     reply_(std::move(report_));
   }
 

@@ -212,7 +212,7 @@ Status QueryExecutor::PlanStage() {
 }
 
 Status QueryExecutor::Advance(QueryNode* node) {
-  if (IsMerge(*node->tree)) return Merge(node);
+  if (IsFusionOrRescore(*node->tree)) return Merge(node);
   const bool is_empty =
       !node->prefetches.empty() &&
       std::all_of(node->prefetches.begin(), node->prefetches.end(),
@@ -275,7 +275,7 @@ Select QueryExecutor::SelectFor(const QueryNode& node) const {
   Select select;
   // Fusions and formulas pass records through unchanged, so include the fields that they need.
   const QueryNode* at = &node;
-  for (; at->parent != nullptr && IsMerge(*at->parent->tree); at = at->parent) {
+  for (; at->parent != nullptr && IsFusionOrRescore(*at->parent->tree); at = at->parent) {
     select = UnionOf(std::move(select), at->parent->formula_inputs);
   }
   if (at->parent == nullptr && (at == &node || reads_records_inline_))
@@ -445,7 +445,8 @@ void QueryExecutor::FetchRecords(size_t first) {
   size_t next = first;
   while (next < nodes_.size() && fetches_.size() < kStageCallsMax) {
     const auto& node = nodes_[next++];
-    const bool needs_fetch = node->parent == nullptr && IsMerge(*node->tree) && !node->hits.empty();
+    const bool needs_fetch =
+        node->parent == nullptr && IsFusionOrRescore(*node->tree) && !node->hits.empty();
     if (needs_fetch && !reads_records_inline_ && select_.anything())
       fetches_.push_back({node.get(), {}});
   }

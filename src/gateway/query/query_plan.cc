@@ -37,7 +37,7 @@ Status CheckCombination(const QueryTree& tree) {
   if (tree.params.has_score_threshold() && Is<OrderBy>(tree)) {
     return InvalidArgument("Bad request: Can't use score_threshold with an order_by query.");
   }
-  if (IsMerge(tree) && tree.prefetches.empty()) {
+  if (IsFusionOrRescore(tree) && tree.prefetches.empty()) {
     return InvalidArgument("a fusion or formula query needs at least one prefetch");
   }
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
@@ -270,7 +270,9 @@ Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t
   return position.empty() ? status : Annotate(status, position);
 }
 
-bool IsMerge(const QueryTree& tree) { return Is<FusionQuery>(tree) || Is<FormulaQuery>(tree); }
+bool IsFusionOrRescore(const QueryTree& tree) {
+  return Is<FusionQuery>(tree) || Is<FormulaQuery>(tree);
+}
 
 bool IsPlainSearch(const QueryTree& tree) {
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);

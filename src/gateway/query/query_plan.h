@@ -48,7 +48,7 @@ std::string QueryPathOf(const QueryNode& node, size_t query_count);
 Status AnnotateWithQueryPath(const Status& status, const QueryNode& node, size_t query_count);
 
 // Returns true if the query only fuses or rescores the hits of its prefetches.
-bool IsMerge(const QueryTree& tree);
+bool IsFusionOrRescore(const QueryTree& tree);
 // Returns true if the query is a single-stage nearest neighbor search for an explicit dense vector.
 bool IsPlainSearch(const QueryTree& tree);
 

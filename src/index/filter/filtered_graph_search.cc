@@ -71,16 +71,17 @@ TraversalResult FilteredGraphSearch::InlineFilter(const Prepared& query, Candida
   Slot node = kNoSlot;
   for (uint32_t expanded = 0; pool.ExpandNext(&node); ++expanded) {
     if (!ChargeWork(work::kRecord)) return TraversalResult::kAborted;
-    const float distance_left = pool[pool.cursor()].distance;
+    const float candidate_distance = pool[pool.cursor()].distance;
     const float bound = beam.Prune(found);
-    if (distance_left > bound) break;
+    if (candidate_distance > bound) break;
     if (matches_exhausted && expanded >= beam.width) {
-      if ((*found)[bounds.enough - 1].distance < distance_left) break;
-      return TraversalResult::kSparse;
+      if ((*found)[bounds.enough - 1].distance < candidate_distance) break;
+      return TraversalResult::kNeedsFallback;
     }
     if (expanded == next_check) {
       matches_exhausted = found->size() < beam.width && passed * kPassRateDivisor < offered;
-      if (matches_exhausted && found->size() < bounds.enough) return TraversalResult::kSparse;
+      if (matches_exhausted && found->size() < bounds.enough)
+        return TraversalResult::kNeedsFallback;
       offered = passed = 0;
       next_check += kPassRateCheckInterval;
     }
@@ -89,9 +90,9 @@ TraversalResult FilteredGraphSearch::InlineFilter(const Prepared& query, Candida
       if (neighbor < slot_limit_ && visited.Insert(neighbor)) Gather(neighbor, &count);
     });
     for (Slot duplicate = graph_.NextDuplicate(node);
-         duplicate != kNoSlot && distance_left < found->bound();
+         duplicate != kNoSlot && candidate_distance < found->bound();
          duplicate = graph_.NextDuplicate(duplicate)) {
-      if (filter_.Passes(duplicate)) found->Insert(distance_left, duplicate);
+      if (filter_.Passes(duplicate)) found->Insert(candidate_distance, duplicate);
     }
     ComputeDistances(query, count);
     for (size_t i = 0; i < count; ++i) {
@@ -108,7 +109,7 @@ TraversalResult FilteredGraphSearch::InlineFilter(const Prepared& query, Candida
   return TraversalResult::kFinished;
 }
 
-void FilteredGraphSearch::MeasureIntoPool(const Prepared& query, size_t count) {
+void FilteredGraphSearch::ScoreAndInsert(const Prepared& query, size_t count) {
   CandidatePool& pool = scratch_.pool;
   ComputeDistances(query, count);
   for (size_t i = 0; i < count; ++i) {
@@ -124,9 +125,9 @@ TraversalResult FilteredGraphSearch::TwoHop(const Prepared& query, Slot start,
   size_t count = GatherTwoHops(start);
   const bool far = count < kNearbyMin;
   const Beam beam = choose_beam(far);
-  if (beam.width == 0) return TraversalResult::kSparse;
+  if (beam.width == 0) return TraversalResult::kNeedsFallback;
   scratch_.pool.Reset(beam.width_max());
-  MeasureIntoPool(query, count);
+  ScoreAndInsert(query, count);
 
   count = 0;
   if (filter_.Passes(start) && visited.Insert(start)) Gather(start, &count);
@@ -138,7 +139,7 @@ TraversalResult FilteredGraphSearch::TwoHop(const Prepared& query, Slot start,
   for (const Slot seed : seeds_) {
     if (graph_.State(seed) & Graph::kLinked && visited.Insert(seed)) Gather(seed, &count);
   }
-  MeasureIntoPool(query, count);
+  ScoreAndInsert(query, count);
   return ExpandTwoHops(query, beam);
 }
 
@@ -160,14 +161,14 @@ TraversalResult FilteredGraphSearch::FloodFill(const Prepared& query, uint64_t m
     if (!SearchBorder() || !ContinueFlood(first, flooded_max)) return TraversalResult::kAborted;
   }
   if (flooded() < kFloodedMin * expected || flooded_.size() > flooded_max)
-    return TraversalResult::kSparse;
+    return TraversalResult::kNeedsFallback;
 
   scratch_.pool.Reset(ef);
   for (size_t first = 0; first < flooded_.size(); first += kBatch) {
     const size_t end = std::min(first + kBatch, flooded_.size());
     size_t candidate_count = 0;
     for (size_t i = first; i < end; ++i) Gather(flooded_[i], &candidate_count);
-    MeasureIntoPool(query, candidate_count);
+    ScoreAndInsert(query, candidate_count);
   }
   return ExpandTwoHops(query, {.width = ef});
 }
@@ -231,7 +232,7 @@ TraversalResult FilteredGraphSearch::ExpandTwoHops(const Prepared& query, const 
   while (scratch_.pool.ExpandNext(&node)) {
     if (!ChargeWork(work::kRecord)) return TraversalResult::kAborted;
     const size_t count = GatherTwoHops(node);
-    MeasureIntoPool(query, count);
+    ScoreAndInsert(query, count);
     beam.Prune(&scratch_.pool);
   }
   scratch_.pool.Shrink(beam.width);

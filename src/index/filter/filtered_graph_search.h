@@ -14,7 +14,7 @@ enum class TraversalResult {
   kAborted,  // This thread's budget is exhausted.
   // The caller needs another plan. InlineFilter saw too few matches, FloodFill did not reach the
   // expected number, or TwoHop was given a beam of width 0.
-  kSparse,
+  kNeedsFallback,
 };
 
 // The graph traversals for filtered searches. Like GraphSearcher, this is a view for one operation
@@ -36,7 +36,7 @@ class FilteredGraphSearch {
     size_t enough;     // Matches required to continue despite a low pass rate.
   };
   // Traverses all nodes from `start` and collects the matches in `found`, until they are all nearer
-  // than every unexpanded candidate. Returns kSparse if the pass rate is low, unless
+  // than every unexpanded candidate. Returns kNeedsFallback if the pass rate is low, unless
   // `bounds.enough` matches were already found. Those are accepted if they are nearer than all
   // remaining candidates after as many expansions as an unfiltered search would make.
   TraversalResult InlineFilter(const Prepared& query, Candidate start,
@@ -50,7 +50,7 @@ class FilteredGraphSearch {
   //
   // `choose_beam` is called with `far` set if there are almost no matches within two hops of
   // `start`. The nearest matches are then on the boundary of the matching region, where a narrow
-  // beam gets stuck in local minima. If it returns a width of 0, the result is kSparse.
+  // beam gets stuck in local minima. If it returns a width of 0, the result is kNeedsFallback.
   using BeamChoice = std::function<Beam(bool far)>;
   TraversalResult TwoHop(const Prepared& query, Slot start, const BeamChoice& choose_beam);
 
@@ -62,8 +62,8 @@ class FilteredGraphSearch {
   // it runs a two-hop search from the best `ef`, because matches on the cluster's boundary have the
   // fewest incoming links and may be the nearest.
   //
-  // Returns kSparse unless it found close to `matches` nodes. Leaves the results in the scratch
-  // pool.
+  // Returns kNeedsFallback unless it found close to `matches` nodes. Leaves the results in the
+  // scratch pool.
   TraversalResult FloodFill(const Prepared& query, uint64_t matches, size_t ef,
                             const std::vector<Slot>& flood_seeds);
 
@@ -73,7 +73,7 @@ class FilteredGraphSearch {
   // number.
   size_t GatherTwoHops(Slot node);
   void Gather(Slot slot, size_t* count);
-  void MeasureIntoPool(const Prepared& query, size_t count);
+  void ScoreAndInsert(const Prepared& query, size_t count);
   TraversalResult ExpandTwoHops(const Prepared& query, const Beam& beam);
   void FloodNeighbors(Slot node);
   // These return false if the budget is exhausted.

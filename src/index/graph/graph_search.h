@@ -72,8 +72,8 @@ class GraphSearcher {
       : graph_(graph), scorer_(scorer), slot_limit_(slot_limit) {}
 
   // Descends from `entry` through the layers above `level` and sets scratch->starts for a search of
-  // width `ef`. The starts are the best node found and, for a query under dot, the largest-norm
-  // nodes. Returns the best start.
+  // width `ef`. The starts are the best node found and, for the inner product metric, the
+  // largest-norm nodes. Returns the best start.
   Candidate Descend(const Prepared& query, Graph::Entry entry, int level, size_t ef,
                     GraphSearchScratch* scratch) const;
 
@@ -93,8 +93,8 @@ class GraphSearcher {
  private:
   void AddMaxNormStarts(const Prepared& query, size_t count_max,
                         std::vector<Candidate>* starts) const;
-  // Calls visit(candidate) for up to `count_max` extra entry points, but only if the query is
-  // farther from `nearest` than the last of them is from its parent.
+  // Calls visit(candidate) for up to `count_max` extra entry points, but only if the distance from
+  // the query to `nearest` exceeds the length of the last one's edge in the spanning tree.
   template <typename Visit>
   void VisitEntryPoints(const Prepared& query, Candidate nearest, size_t count_max,
                         Visit&& visit) const;
