@@ -141,8 +141,8 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
   };
   uint64_t version = 0;
   Random random(9);
-  for (int i = 0; i < 3000 * kScale; ++i) {
-    const size_t point = random.Below(kPoints);
+  for (size_t i = 0; i < 3000 * kScale; ++i) {
+    const size_t point = i < kPoints ? i : random.Below(kPoints);
     const auto slot = index->Put(vector_of(version), version);
     ASSERT_TRUE(slot.ok()) << slot.status();
     ++version;
