@@ -96,7 +96,8 @@ class ClusterChangeTest : public testing::PlacementFixture {
   // The nodes of the first shard of `a`; empty while its membership is changing.
   std::vector<NodeId> Members() {
     std::vector<NodeId> nodes;
-    for (const cluster::ShardReplica& replica : Map()->collections.at("a").shards[0].replicas) {
+    const auto map = Map();
+    for (const cluster::ShardReplica& replica : map->collections.at("a").shards[0].replicas) {
       if (replica.state != ReplicaState::kMember) return {};
       nodes.push_back(replica.node);
     }

@@ -245,7 +245,8 @@ class PlacementGroupTest : public ::testing::Test {
   }
   // Starts a placement member on each node to which the map assigns one.
   void FollowMap() {
-    for (const cluster::ShardReplica& replica : LeadersMap()->placement.replicas) {
+    const auto map = LeadersMap();
+    for (const cluster::ShardReplica& replica : map->placement.replicas) {
       const auto process = processes_.find(replica.node);
       if (process == processes_.end() || process->second.placement != nullptr) continue;
       StartPlacement(replica.node, replica.replica);

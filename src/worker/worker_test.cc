@@ -356,10 +356,11 @@ TEST_F(WorkerTest, ForwardsMapsAndTombstonesForProcess) {
                                       .metrics = &metrics_,
                                       .on_map = [&](const auto& map) { seen = map->version; },
                                       .destroyed = [&] { return std::vector{placement}; }});
-  ASSERT_TRUE(WaitUntil([&] {
+  EXPECT_TRUE(WaitUntil([&] {
     return placement_.last_heartbeat().destroyed == std::vector{placement} &&
            seen == placement_.map_version();
   }));
+  Crash();  // The callbacks refer to local variables.
 }
 
 // The worst case: a map with tombstones from another cluster.
