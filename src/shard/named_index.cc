@@ -16,7 +16,8 @@ using index::VectorIndex;
 
 bool SameBits(std::span<const float> a, std::span<const float> b) {
   // Compare bits so that -0 and 0 differ.
-  return a.size() == b.size() && std::memcmp(a.data(), b.data(), a.size_bytes()) == 0;
+  return a.size() == b.size() &&
+         (a.empty() || std::memcmp(a.data(), b.data(), a.size_bytes()) == 0);
 }
 
 index::IndexOptions IndexOptionsOf(const VectorConfig& config,
