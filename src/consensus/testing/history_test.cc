@@ -94,8 +94,13 @@ TEST(HistoryTest, DetectsFalsifiedReadsInRandomHistories) {
 }
 
 TEST(HistoryTest, ChecksLongHistoriesQuickly) {
+#ifdef VECTRON_SANITIZED
+  constexpr int64_t kCount = 2'000;  // The checker recurses, and these builds have large frames.
+#else
+  constexpr int64_t kCount = 20'000;
+#endif
   std::vector<Operation> operations;
-  for (int64_t i = 0; i < 20'000; ++i) {
+  for (int64_t i = 0; i < kCount; ++i) {
     operations.push_back(
         {i % 2 == 0 ? kWrite : kRead, static_cast<uint64_t>(i / 2 + 1), i * 10, i * 10 + 15});
   }
