@@ -70,7 +70,7 @@ Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
                                           corrupt_count, files.size()));
 }
 
-// The job's own work is already decided, so a failure here is only a warning.
+// The job's outcome is already determined, so a failure here is only a warning.
 void CollectGarbageAfter(Job* job, Repository* repository) {
   if (!job->Check().ok()) return;  // Left to the periodic collection.
   const Status collected = repository->CollectGarbage([job] { return job->Check(); });

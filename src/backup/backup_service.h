@@ -39,7 +39,7 @@ struct RestoreOptions {
   // 0 keeps the count. A different count writes and indexes all points again.
   uint32_t shard_count = 0;
   uint32_t replication_factor = 0;  // 0 keeps the factor, limited to the number of workers.
-  // Atomically replaces an existing collection of that name, which passes on its aliases.
+  // Atomically replaces an existing collection of that name, and takes over its aliases.
   // Otherwise, such a collection makes the job fail with COLLECTION_EXISTS.
   bool replace = false;
 };
@@ -93,7 +93,7 @@ class BackupImport {
 };
 
 // Creates, restores and manages backups (ADR 61). The node that receives a request does all the
-// work with the target, and only that node knows the job. Performs no authorization. Thread-safe.
+// work with the target, and only that node tracks the job. Performs no authorization. Thread-safe.
 //
 // Errors of all methods: STARTING, SHUTTING_DOWN, and INVALID_ARGUMENT for an unknown target or an
 // invalid name. Those that use a target add BACKUP_NOT_FOUND, CORRUPTION, INCOMPATIBLE_FORMAT,

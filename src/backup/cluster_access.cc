@@ -14,7 +14,8 @@ namespace {
 
 using TransferStep = cluster::TransferRequest::Step;
 
-// For the steps that process a whole shard. A dead node is noticed by its connection.
+// For the steps that process a whole shard. A dead node is detected earlier, when its connection
+// fails.
 constexpr std::chrono::hours kWholeShardTimeout{2};
 // A chunk may queue behind other transfers' steps on the worker.
 constexpr std::chrono::minutes kChunkTimeout{2};

@@ -11,8 +11,8 @@ namespace vectron::backup {
 namespace {
 
 constexpr size_t kQueuedJobsMax = 32;
-// Exceeds the number of unfinished jobs, so only finished ones are forgotten.
-constexpr size_t kRememberedJobsMax = 128;
+// Exceeds the number of unfinished jobs, so only finished ones are evicted from the history.
+constexpr size_t kJobHistoryMax = 128;
 
 const char* JobKindLabel(JobKind kind) {
   switch (kind) {
@@ -69,7 +69,7 @@ StatusOr<JobInfo> JobQueue::Submit(JobKind kind, BackupRef backup, std::function
                      {{"retry_after_ms", "1000"}});
   }
   jobs_.push_back(job);
-  if (jobs_.size() > kRememberedJobsMax) jobs_.pop_front();
+  if (jobs_.size() > kJobHistoryMax) jobs_.pop_front();
   return info;
 }
 

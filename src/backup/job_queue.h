@@ -17,7 +17,7 @@
 
 namespace vectron::backup {
 
-// Runs jobs one at a time, in order, on a low-priority thread, and remembers the latest ones.
+// Runs jobs one at a time, in order, on a low-priority thread, and keeps a history of recent jobs.
 // Thread-safe.
 class JobQueue {
  public:

@@ -84,8 +84,8 @@ Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
 }
 
 Status Repository::Writer::Commit(const Manifest& manifest) {
-  // If the store's clock jumped or this machine was suspended, a garbage collection may have taken
-  // the lock for expired without this process noticing.
+  // If the store's clock jumped or this machine was suspended, a garbage collection may have
+  // treated the lock as expired while this process still considers it valid.
   VECTRON_ASSIGN_OR_RETURN(sizes_, repository_.ListFolder(kFilesFolder));
   for (const BackupFile& file : DistinctFiles(manifest)) {
     if (Has(file)) continue;
@@ -193,7 +193,8 @@ StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
 Status Repository::Delete(const std::string& name) {
   VECTRON_ASSIGN_OR_RETURN(const bool exists, Exists(name));
   if (!exists) return NotFound(name);
-  // The first marker covers a crash. A concurrent collection may consume it too early.
+  // The first marker covers a crash. The second is needed because a concurrent garbage collection
+  // may consume the first before the manifest is deleted.
   MarkGarbage();
   VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(kManifestsFolder + name)));
   MarkGarbage();
@@ -215,7 +216,7 @@ Status Repository::ApplyRetention(const std::string& name, uint32_t keep_count) 
 
 Status Repository::CollectGarbage(const CancellationCheck& check) {
   if (has_unmarked_garbage_.exchange(false)) MarkGarbage();
-  // Whatever may leave garbage also leaves a marker or, after a crash, a lock.
+  // Every operation that may leave garbage also leaves a marker or, after a crash, a lock.
   VECTRON_ASSIGN_OR_RETURN(const auto markers, ListFolder(kLocksFolder));
   if (markers.empty()) return OkStatus();
   const auto lock =
@@ -245,7 +246,7 @@ Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationC
   for (const std::string folder : {kFilesFolder, kCorruptFolder}) {
     VECTRON_ASSIGN_OR_RETURN(const auto objects, ListFolder(folder));
     for (const auto& [hash, size_bytes] : objects) {
-      // The folder might also hold someone else's data.
+      // The folder might also hold unrelated files.
       if (!IsSha256Hex(hash) || used.contains(hash)) continue;
       VECTRON_RETURN_IF_ERROR(check());
       VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.Check()));

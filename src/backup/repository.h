@@ -77,7 +77,8 @@ class Repository {
   // `keep_count` - 1 others.
   Status ApplyRetention(const std::string& name, uint32_t keep_count);
 
-  // Tells the next CollectGarbage, in any process, that there may be unused files.
+  // Stores a marker that signals to the next CollectGarbage, in any process, that there may be
+  // unused files.
   void MarkGarbage();
   // Deletes the files that no backup uses, if a deletion, a failure or a crash may have left any.
   // Does nothing while another process has locked the target. Fails without deleting anything if a

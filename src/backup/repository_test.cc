@@ -32,7 +32,7 @@ class SkewedClock final : public Clock {
 
 class RepositoryTest : public ::testing::Test {
  protected:
-  static Status KeepGoing() { return OkStatus(); }
+  static Status NeverCancel() { return OkStatus(); }
   static BackupFile FileOf(const std::string& bytes) {
     return {"store/" + Sha256Hex(bytes), bytes.size(), Sha256Hex(bytes)};
   }
@@ -49,7 +49,7 @@ class RepositoryTest : public ::testing::Test {
   }
   Status Store(const std::string& name, const std::vector<std::string>& contents,
                const std::string& label = "") {
-    VECTRON_ASSIGN_OR_RETURN(const auto writer, repository_.BeginWrite(name, KeepGoing));
+    VECTRON_ASSIGN_OR_RETURN(const auto writer, repository_.BeginWrite(name, NeverCancel));
     for (const std::string& bytes : contents) VECTRON_RETURN_IF_ERROR(Add(writer.get(), bytes));
     return writer->Commit(ManifestOf(contents, label));
   }
@@ -91,7 +91,7 @@ TEST_F(RepositoryTest, DeletesOnlyFilesThatNoBackupUses) {
   EXPECT_THAT(Entries("files"), SizeIs(4));
 
   ASSERT_EQ(repository_.Delete("a"), OkStatus());
-  ASSERT_EQ(repository_.CollectGarbage(KeepGoing), OkStatus());
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
   EXPECT_THAT(BackupNames(), ElementsAre("b"));
   EXPECT_THAT(Entries("files"), SizeIs(3));
   EXPECT_THAT(Entries("locks"), IsEmpty());
@@ -102,10 +102,10 @@ TEST_F(RepositoryTest, DeletesOnlyFilesThatNoBackupUses) {
 
 TEST_F(RepositoryTest, KeepsFilesThatABackupInProgressReuses) {
   ASSERT_EQ(Store("old", {"shared"}), OkStatus());
-  const auto writer = repository_.BeginWrite("new", KeepGoing).value();
+  const auto writer = repository_.BeginWrite("new", NeverCancel).value();
   ASSERT_TRUE(writer->Has(FileOf("shared")));
   ASSERT_EQ(repository_.Delete("old"), OkStatus());
-  ASSERT_EQ(repository_.CollectGarbage(KeepGoing), OkStatus());
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
   EXPECT_THAT(BackupNames(), IsEmpty());
   ASSERT_EQ(writer->Commit(ManifestOf({"shared"})), OkStatus());
   EXPECT_EQ(Load("shared"), OkStatus());
@@ -116,10 +116,10 @@ TEST_F(RepositoryTest, CleansUpAfterACrashOnceTheLeaseExpires) {
   Overwrite("locks/shared-dead", "");
   Overwrite("files/" + Sha256Hex("orphan"), "orphan");
   Overwrite("files/.incomplete-1", "orph");
-  ASSERT_EQ(repository_.CollectGarbage(KeepGoing), OkStatus());
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
   EXPECT_THAT(Entries("files"), SizeIs(3));
   Expire("locks/shared-dead");
-  ASSERT_EQ(repository_.CollectGarbage(KeepGoing), OkStatus());
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
   EXPECT_THAT(Entries("files"), SizeIs(1));
   EXPECT_THAT(Entries("locks"), IsEmpty());
 }
@@ -138,7 +138,7 @@ TEST_F(RepositoryTest, WritersWaitForAGarbageCollection) {
 }
 
 TEST_F(RepositoryTest, DoesNotCommitWithoutItsLeaseOrItsFiles) {
-  const auto writer = repository_.BeginWrite("a", KeepGoing).value();
+  const auto writer = repository_.BeginWrite("a", NeverCancel).value();
   ASSERT_EQ(Add(writer.get(), "x"), OkStatus());
   EXPECT_EQ(ReasonOf(writer->Commit(ManifestOf({"x", "missing"}))), Reason::kCorruption);
   clock_.skew = kTestLease;
@@ -147,10 +147,10 @@ TEST_F(RepositoryTest, DoesNotCommitWithoutItsLeaseOrItsFiles) {
 }
 
 TEST_F(RepositoryTest, DoesNotCommitFilesThatWereCollectedAfterTheStoresClockJumped) {
-  const auto writer = repository_.BeginWrite("a", KeepGoing).value();
+  const auto writer = repository_.BeginWrite("a", NeverCancel).value();
   ASSERT_EQ(Add(writer.get(), "x"), OkStatus());
   Expire("locks/" + Entries("locks").at(0).filename().string());
-  ASSERT_EQ(repository_.CollectGarbage(KeepGoing), OkStatus());
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
   ASSERT_THAT(Entries("files"), IsEmpty());
   EXPECT_EQ(ReasonOf(writer->Commit(ManifestOf({"x"}))), Reason::kCorruption);
   EXPECT_THAT(BackupNames(), IsEmpty());
@@ -163,7 +163,7 @@ TEST_F(RepositoryTest, AFullTargetListsNothingAndARetryWorks) {
     EXPECT_EQ(ReasonOf(Store("a", contents)), Reason::kDiskFull);
   }
   EXPECT_THAT(BackupNames(), IsEmpty());
-  ASSERT_EQ(repository_.CollectGarbage(KeepGoing), OkStatus());
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
   EXPECT_THAT(Entries("files"), IsEmpty());
   EXPECT_EQ(Store("a", contents), OkStatus());
 }
@@ -172,7 +172,7 @@ TEST_F(RepositoryTest, AnUnreachableTargetIsUnavailable) {
   Overwrite("file", "");
   Repository broken("t", MakeDirectoryStore(temp_.Join("file")), &clock_, kTestLease);
   EXPECT_EQ(ReasonOf(broken.List().status()), Reason::kUnavailable);
-  EXPECT_EQ(ReasonOf(broken.BeginWrite("a", KeepGoing).status()), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(broken.BeginWrite("a", NeverCancel).status()), Reason::kUnavailable);
 }
 
 TEST_F(RepositoryTest, DetectsCorruptFilesAndTheNextBackupRepairsThem) {
@@ -188,7 +188,7 @@ TEST_F(RepositoryTest, DetectsCorruptFilesAndTheNextBackupRepairsThem) {
 
 TEST_F(RepositoryTest, AnImportCannotReplaceASharedFileWithOtherContents) {
   ASSERT_EQ(Store("a", {"content"}), OkStatus());
-  const auto writer = repository_.BeginWrite("b", KeepGoing).value();
+  const auto writer = repository_.BeginWrite("b", NeverCancel).value();
   for (const std::string forged : {"", "evil"}) {
     StringSource source(forged);
     EXPECT_EQ(ReasonOf(writer->Add({"x", forged.size(), Sha256Hex("content")}, &source)),
@@ -203,10 +203,10 @@ TEST_F(RepositoryTest, AnUnreadableManifestProtectsAllFilesUntilItIsDeleted) {
   Overwrite("manifests/a", "torn");
   EXPECT_EQ(ReasonOf(repository_.List().value().front().error), Reason::kCorruption);
   ASSERT_EQ(repository_.Delete("b"), OkStatus());
-  EXPECT_THAT(repository_.CollectGarbage(KeepGoing).ToString(), HasSubstr("backup 'a'"));
+  EXPECT_THAT(repository_.CollectGarbage(NeverCancel).ToString(), HasSubstr("backup 'a'"));
   EXPECT_THAT(Entries("files"), SizeIs(2));
   ASSERT_EQ(repository_.Delete("a"), OkStatus());
-  ASSERT_EQ(repository_.CollectGarbage(KeepGoing), OkStatus());
+  ASSERT_EQ(repository_.CollectGarbage(NeverCancel), OkStatus());
   EXPECT_THAT(Entries("files"), IsEmpty());
 }
 

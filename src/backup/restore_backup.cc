@@ -18,14 +18,14 @@ namespace {
 // Each staging collection has a thread that renews its lease by changing the cluster map.
 constexpr size_t kStagedCollectionsMax = 32;
 
-// What one collection is restored as.
+// The target configuration for restoring one collection.
 struct RestorePlan {
   const CollectionBackup* source = nullptr;
   CollectionConfig config;
   size_t member_count = 0;  // How many of the replicas the cluster has workers for.
 };
 
-// Fails early on what would otherwise fail the publication.
+// Detects name conflicts early, which would otherwise only fail the final Publish.
 Status CheckNameIsFree(const std::string& name, bool replace, const cluster::ClusterMap& map) {
   VECTRON_RETURN_IF_ERROR(ValidateNewCollectionName(name));
   if (!replace && map.collections.contains(name)) {
@@ -55,14 +55,14 @@ StatusOr<RestorePlan> PlanRestore(const CollectionBackup& source, const RestoreO
                                   : std::min(config.replication_factor, worker_count);
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(config));
   VECTRON_RETURN_IF_ERROR(CheckNameIsFree(config.name, options.replace, map));
-  // With too few workers, placement settles for the largest odd number of replicas.
+  // With too few workers, placement uses the largest odd number of replicas.
   const size_t member_count = config.replication_factor <= worker_count
                                   ? config.replication_factor
                                   : worker_count - 1 + worker_count % 2;
   return RestorePlan{&source, std::move(config), member_count};
 }
 
-// Sends a shard's files to the only replica of `shard`, which then continues from them.
+// Sends a shard's files to the only replica of `shard`, which installs them as its state.
 Status ImportShard(const ShardBackup& source, const cluster::ShardInfo& shard,
                    const ClusterAccess& cluster, Repository* repository, Job* job) {
   ShardTransfer transfer(&cluster, job, shard.replicas.front().node, shard.id);
@@ -136,9 +136,9 @@ void WarnOfDifferences(const RestorePlan& plan, const RestoreOptions& options,
 
 // Publishes none of the collections until all are complete, so that a corrupt file or a node
 // failure changes nothing and the same request can be repeated.
-Status RestoreTogether(std::span<const RestorePlan> plans, const RestoreOptions& options,
-                       const ClusterAccess& cluster, Duration lease, Repository* repository,
-                       Job* job) {
+Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& options,
+                    const ClusterAccess& cluster, Duration lease, Repository* repository,
+                    Job* job) {
   const auto in_collection = [](const Status& status, const RestorePlan& plan) {
     return Annotate(status, fmt::format("collection '{}'", plan.config.name));
   };
@@ -190,7 +190,7 @@ Status RestoreBackup(const RestoreOptions& options, const ClusterAccess& cluster
   }
   for (std::span<const RestorePlan> rest = plans; !rest.empty();) {
     const auto batch = rest.first(std::min(rest.size(), kStagedCollectionsMax));
-    VECTRON_RETURN_IF_ERROR(RestoreTogether(batch, options, cluster, lease, repository, job));
+    VECTRON_RETURN_IF_ERROR(RestoreBatch(batch, options, cluster, lease, repository, job));
     rest = rest.subspan(batch.size());
   }
   return OkStatus();

@@ -244,7 +244,8 @@ class S3Store final : public ObjectStore {
                       .query = {{"list-type", "2"}, {"prefix", client_.prefix() + prefix}}};
     for (;;) {
       VECTRON_ASSIGN_OR_RETURN(const S3Response response, client_.Call(request));
-      // An unreadable listing must not pass for an empty one, or files in use would be deleted.
+      // An unreadable listing must not be mistaken for an empty one, or files in use would be
+      // deleted.
       const pugi::xml_node page = response.xml.child("ListBucketResult");
       if (!page) return client_.Malformed(request);
       for (const pugi::xml_node object : page.children("Contents")) {

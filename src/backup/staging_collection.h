@@ -15,7 +15,7 @@ namespace vectron::backup {
 
 // The hidden collection that a restore fills and then publishes (see IsStagingName). Its owner
 // holds a lease: a thread keeps changing the collection's metadata, so that a StagingReaper can
-// tell when the owner has died. Its methods block. Not thread-safe.
+// detect when the owner has died. Its methods block. Not thread-safe.
 class StagingCollection {
  public:
   // Ignores `config.name`. `cluster` and `job` must outlive the result.

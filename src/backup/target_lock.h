@@ -22,8 +22,9 @@ inline constexpr char kGarbagePrefix[] = "locks/garbage-";
 // restic. Each contender writes an object and then lists the others, so of any two contenders at
 // least one sees the other.
 //
-// The lock is a lease, which a thread renews by writing the object again. Others judge its age by
-// the store's clock. The holder gives up earlier, by its own monotonic clock. Thread-safe.
+// The lock is a lease, which a thread renews by writing the object again. Other processes measure
+// its age with the store's clock. The holder treats it as expired earlier, using its own monotonic
+// clock. Thread-safe.
 class TargetLock {
  public:
   enum class Mode { kShared, kExclusive };

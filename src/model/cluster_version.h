@@ -10,7 +10,7 @@
 //
 // Each node supports a range of versions. The catalog holds the cluster version, which is the
 // highest version that all nodes support and never decreases. Nodes read it from the cluster map,
-// and use nothing that it has not enabled. CONTRIBUTING.md explains how to gate a new feature.
+// and use only the features that it enables. CONTRIBUTING.md explains how to gate a new feature.
 
 namespace vectron {
 

@@ -220,12 +220,12 @@ bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b) {
   return changed == b;
 }
 
-VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& wanted) {
+VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired) {
   if (current.kind != VectorKind::kDense) return current;
-  current.quantization = wanted.quantization;
-  current.hnsw.m = wanted.hnsw.m;
-  current.hnsw.ef_construction = wanted.hnsw.ef_construction;
-  current.on_disk = wanted.on_disk;
+  current.quantization = desired.quantization;
+  current.hnsw.m = desired.hnsw.m;
+  current.hnsw.ef_construction = desired.hnsw.ef_construction;
+  current.on_disk = desired.on_disk;
   return current;
 }
 

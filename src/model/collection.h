@@ -101,9 +101,9 @@ struct VectorConfig {
 // Returns true if `a` and `b` have the same name and hold the same kind of values, so that they
 // differ at most in settings that can be changed.
 bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b);
-// Returns `current` with the settings of `wanted` that determine how its index is built. Only dense
-// vectors have such settings.
-VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& wanted);
+// Returns `current` with the settings of `desired` that determine how its index is built. Only
+// dense vectors have such settings.
+VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired);
 // Returns the vector with this name, or null.
 const VectorConfig* VectorNamed(const std::vector<VectorConfig>& vectors, std::string_view name);
 

@@ -5,7 +5,7 @@
 namespace vectron {
 namespace {
 
-CollectionConfig Valid() {
+CollectionConfig ValidConfig() {
   return {.name = "images", .vectors = {{.name = "", .dimension = 128}}, .shard_count = 1};
 }
 
@@ -45,7 +45,7 @@ TEST(CollectionTest, RejectsInvalidNames) {
 }
 
 TEST(CollectionTest, VectorNamesFollowCollectionNameRules) {
-  CollectionConfig config = Valid();
+  CollectionConfig config = ValidConfig();
   config.vectors[0].name = "\xe6\x9d\xb1 1";
   EXPECT_TRUE(ValidateCollectionConfig(config).ok());
   config.vectors[0].name = "a/b";
@@ -54,13 +54,13 @@ TEST(CollectionTest, VectorNamesFollowCollectionNameRules) {
 }
 
 TEST(CollectionTest, ErrorIdentifiesOutOfRangeField) {
-  EXPECT_TRUE(ValidateCollectionConfig(Valid()).ok());
-  CollectionConfig config = Valid();
+  EXPECT_TRUE(ValidateCollectionConfig(ValidConfig()).ok());
+  CollectionConfig config = ValidConfig();
   config.vectors[0].dimension = kDimensionMax + 1;
   const Status status = ValidateCollectionConfig(config);
   EXPECT_EQ(ReasonOf(status), Reason::kLimitExceeded);
   EXPECT_EQ(status.message(), "dimension is 65536, it must be 1 to 65535");
-  config = Valid();
+  config = ValidConfig();
   config.vectors.push_back(config.vectors[0]);
   EXPECT_EQ(ValidateCollectionConfig(config).message(), "vector name '' appears twice");
 }
@@ -83,7 +83,7 @@ TEST(CollectionTest, DistancesRankAscendingAndSimilaritiesDescending) {
 }
 
 TEST(CollectionTest, SparseVectorRequiresNameAndNoDimension) {
-  CollectionConfig config = Valid();
+  CollectionConfig config = ValidConfig();
   VectorConfig sparse{.name = "words", .metric = Metric::kDot, .kind = VectorKind::kSparse};
   config.vectors.push_back(sparse);
   EXPECT_TRUE(ValidateCollectionConfig(config).ok());
@@ -95,7 +95,7 @@ TEST(CollectionTest, SparseVectorRequiresNameAndNoDimension) {
 }
 
 TEST(CollectionTest, RejectsOnDiskMultivector) {
-  CollectionConfig config = Valid();
+  CollectionConfig config = ValidConfig();
   config.vectors = {
       {.name = "pages", .dimension = 4, .metric = Metric::kDot, .kind = VectorKind::kMulti}};
   EXPECT_TRUE(ValidateCollectionConfig(config).ok());

@@ -271,9 +271,9 @@ struct AggregationQuery {
 // uint64_t is used only for integers above INT64_MAX.
 using AggregationValue = std::variant<std::string, int64_t, bool, uint64_t>;
 struct AggregationResult {
-  // Number of points that match the filter and, for an SparseIndexAggregation, have the vector.
+  // Number of points that match the filter and, for a SparseIndexAggregation, have the vector.
   uint64_t point_count = 0;
-  // For a FieldAggregation, sorted by descending count and then by value. For an
+  // For a FieldAggregation, sorted by descending count and then by value. For a
   // SparseIndexAggregation, one entry per element of `indices`, in the same order. For an
   // IdSetAggregation, sorted by set name.
   std::vector<std::pair<AggregationValue, uint64_t>> counts;

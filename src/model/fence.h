@@ -37,7 +37,7 @@ struct Fence {
   bool operator==(const Fence&) const = default;
 };
 
-// What a metadata change invalidates. The values are stored.
+// What a metadata change invalidates. The values are persisted.
 enum class FenceScope : uint8_t {
   kNone = 0,
   kAliases = 1,   // The collection loses an alias.

@@ -177,7 +177,7 @@ inline constexpr size_t kFilterTokensMax = 4'096;      // Per text condition.
 // Returns LIMIT_EXCEEDED if a filter is too deep or too large. Takes constant time.
 Status CheckFilterShape(const FilterRef::Shape& shape);
 
-// What CompileFilter needs to know about a message that was converted from JSON.
+// Extra input to CompileFilter for a message that was converted from JSON.
 struct FilterSource {
   FilterVersion version = FilterVersion::kCurrent;
   bool is_charged = false;  // The work for its bytes, conditions and values is already charged.
@@ -238,8 +238,8 @@ struct FilterSubject {
   std::vector<std::string_view> vector_names;
   const IdSets* id_sets = nullptr;  // If null, filters that reference an id set fail.
 };
-// Returns whether `subject` matches `filter`. Fails with CORRUPTION if the payload is not valid
+// Returns whether `point` matches `filter`. Fails with CORRUPTION if the payload is not valid
 // JSON, and propagates errors from `id_sets` and from this thread's budget.
-StatusOr<bool> Matches(const Filter& filter, const FilterSubject& subject);
+StatusOr<bool> Matches(const Filter& filter, const FilterSubject& point);
 
 }  // namespace vectron

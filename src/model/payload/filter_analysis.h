@@ -6,8 +6,8 @@
 
 namespace vectron {
 
-// Text and uuid indexes affect what a condition matches. Shards do not know a collection's indexes,
-// so the gateway attaches their options to the filter.
+// Text and uuid indexes affect what a condition matches. Shards do not store a collection's index
+// definitions, so the gateway attaches their options to the filter.
 //
 // Adds the options that the conditions of `filter` need, and returns whether it changed `filter`.
 // A filter that already has options is left unchanged.

@@ -18,7 +18,7 @@ PayloadIndex TextIndex(TextAnalysis text = {}) {
 }
 
 // Evaluates the filter as a shard does, from its message alone.
-bool Passes(const PayloadSchema& schema, const std::string& json, std::string_view payload) {
+bool FilterMatches(const PayloadSchema& schema, const std::string& json, std::string_view payload) {
   FilterRef filter = JsonFilter(json);
   AddIndexOptions(schema, &filter);
   const auto parsed = CompileFilter(filter);
@@ -27,21 +27,22 @@ bool Passes(const PayloadSchema& schema, const std::string& json, std::string_vi
   const auto matches = Matches(*parsed, {.payload = payload});
   return matches.value_or(false);
 }
-bool Title(const TextAnalysis& analysis, std::string_view match, std::string_view title) {
-  return Passes({{"title", TextIndex(analysis)}},
-                fmt::format(R"( {{"must":{{"key":"title","match":{{{}}}}}}})", match),
-                fmt::format(R"({{"title":"{}"}})", title));
+bool TitleMatches(const TextAnalysis& analysis, std::string_view match, std::string_view title) {
+  return FilterMatches({{"title", TextIndex(analysis)}},
+                       fmt::format(R"( {{"must":{{"key":"title","match":{{{}}}}}}})", match),
+                       fmt::format(R"({{"title":"{}"}})", title));
 }
 
 TEST(FilterAnalysisTest, TextIndexOptionsDetermineTokenization) {
   const TextAnalysis english{.stopword_languages = {"english"}, .stemmer = "english"};
-  EXPECT_TRUE(Title(english, R"("text":"ROBOTS, dream")", "Robot Dreams"));
-  EXPECT_FALSE(Title(english, R"("text":"robots sleep")", "Robot Dreams"));
-  EXPECT_TRUE(Title(english, R"("text_any":"robots sleep")", "Robot Dreams"));
-  EXPECT_FALSE(Title(english, R"("text_any":"of the")", "The Day of the Hunters"));
-  EXPECT_FALSE(Title(english, R"("text":"the")", "The Day of the Hunters"));
-  EXPECT_TRUE(Title({.tokenizer = Tokenizer::kPrefix}, R"("text":"ROBO")", "Little Lost Robot"));
-  EXPECT_FALSE(Title({}, R"("text":"ROBO")", "Little Lost Robot"));
+  EXPECT_TRUE(TitleMatches(english, R"("text":"ROBOTS, dream")", "Robot Dreams"));
+  EXPECT_FALSE(TitleMatches(english, R"("text":"robots sleep")", "Robot Dreams"));
+  EXPECT_TRUE(TitleMatches(english, R"("text_any":"robots sleep")", "Robot Dreams"));
+  EXPECT_FALSE(TitleMatches(english, R"("text_any":"of the")", "The Day of the Hunters"));
+  EXPECT_FALSE(TitleMatches(english, R"("text":"the")", "The Day of the Hunters"));
+  EXPECT_TRUE(
+      TitleMatches({.tokenizer = Tokenizer::kPrefix}, R"("text":"ROBO")", "Little Lost Robot"));
+  EXPECT_FALSE(TitleMatches({}, R"("text":"ROBO")", "Little Lost Robot"));
 }
 
 TEST(FilterAnalysisTest, MultilingualFindsWordsMissingFromTheDictionary) {
@@ -54,32 +55,33 @@ TEST(FilterAnalysisTest, MultilingualFindsWordsMissingFromTheDictionary) {
         const std::string match = fmt::format(R"("{}":"{}")", kind, word);
         for (const std::string& text :
              {word, "我们使用" + word + "来加速", "GPU" + word + "在这里"}) {
-          EXPECT_TRUE(Title(analysis, match, text)) << min_len << match << text;
+          EXPECT_TRUE(TitleMatches(analysis, match, text)) << min_len << match << text;
         }
-        EXPECT_FALSE(Title(analysis, match, "缓慢的存款")) << min_len << match;
+        EXPECT_FALSE(TitleMatches(analysis, match, "缓慢的存款")) << min_len << match;
       }
     }
-    EXPECT_FALSE(Title(analysis, R"("text":"索引")", "搜索引擎"));
-    EXPECT_TRUE(Title(analysis, R"("text":"缓存的作用")", "缓存的主要作用"));
-    EXPECT_FALSE(Title(analysis, R"("text":"缓存的作用")", "日志的作用"));
-    EXPECT_FALSE(Title(analysis, R"("phrase":"缓存的作用")", "缓存的主要作用"));
+    EXPECT_FALSE(TitleMatches(analysis, R"("text":"索引")", "搜索引擎"));
+    EXPECT_TRUE(TitleMatches(analysis, R"("text":"缓存的作用")", "缓存的主要作用"));
+    EXPECT_FALSE(TitleMatches(analysis, R"("text":"缓存的作用")", "日志的作用"));
+    EXPECT_FALSE(TitleMatches(analysis, R"("phrase":"缓存的作用")", "缓存的主要作用"));
   }
-  EXPECT_TRUE(Title({.tokenizer = Tokenizer::kMultilingual, .min_token_len = 3},
-                    R"("text":"数据库")", "向量数据库"));
+  EXPECT_TRUE(TitleMatches({.tokenizer = Tokenizer::kMultilingual, .min_token_len = 3},
+                           R"("text":"数据库")", "向量数据库"));
 }
 
 TEST(FilterAnalysisTest, PhraseRequiresPhraseMatchingIndex) {
   const TextAnalysis phrases{.phrase_matching = true};
-  EXPECT_TRUE(Title(phrases, R"("phrase":"Quick, brown")", "a quick brown cat"));
-  EXPECT_FALSE(Title(phrases, R"("phrase":"brown quick")", "a quick brown cat"));
-  EXPECT_TRUE(Title(phrases, R"("phrase":"very very very")", "very very very important"));
-  EXPECT_FALSE(Title(phrases, R"("phrase":"very very very very")", "very very very important"));
-  EXPECT_FALSE(Title(phrases, R"("phrase":"")", "a quick brown cat"));
+  EXPECT_TRUE(TitleMatches(phrases, R"("phrase":"Quick, brown")", "a quick brown cat"));
+  EXPECT_FALSE(TitleMatches(phrases, R"("phrase":"brown quick")", "a quick brown cat"));
+  EXPECT_TRUE(TitleMatches(phrases, R"("phrase":"very very very")", "very very very important"));
+  EXPECT_FALSE(
+      TitleMatches(phrases, R"("phrase":"very very very very")", "very very very important"));
+  EXPECT_FALSE(TitleMatches(phrases, R"("phrase":"")", "a quick brown cat"));
 
   FilterRef filter = JsonFilter(R"({"must":[{"key":"title","match":{"phrase":"a b"}}]})");
   AddIndexOptions({{"title", TextIndex()}}, &filter);
-  const auto refused = CompileFilter(filter);
-  EXPECT_THAT(std::string(refused.status().message()),
+  const auto compiled = CompileFilter(filter);
+  EXPECT_THAT(std::string(compiled.status().message()),
               HasSubstr("filter.must[0]: a phrase needs a text index with phrase_matching"));
 }
 
@@ -88,9 +90,9 @@ TEST(FilterAnalysisTest, NestedFieldsUseTheirOwnIndex) {
                                 {"name", TextIndex({.lowercase = false})}};
   const std::string filter =
       R"({"should":[{"nested":{"filter":{"must":[{"key":"name","match":{"text":"MITTE"}}]},"key":"parts"}}]})";
-  EXPECT_TRUE(Passes(schema, filter, R"({"parts":[{"name":"Berlin Mitte"}]})"));
-  EXPECT_FALSE(Passes({{"parts[].name", TextIndex({.lowercase = false})}}, filter,
-                      R"({"parts":[{"name":"Berlin Mitte"}]})"));
+  EXPECT_TRUE(FilterMatches(schema, filter, R"({"parts":[{"name":"Berlin Mitte"}]})"));
+  EXPECT_FALSE(FilterMatches({{"parts[].name", TextIndex({.lowercase = false})}}, filter,
+                             R"({"parts":[{"name":"Berlin Mitte"}]})"));
 }
 
 TEST(FilterAnalysisTest, AddsOptionsOnlyWhenNeeded) {
@@ -122,9 +124,9 @@ TEST(FilterAnalysisTest, RejectsInvalidTextAnalysis) {
       {R"({"must":[{"must":[],"text_analysis":{}}]})", "'text_analysis' is not supported"},
   };
   for (const auto& [filter, what] : invalid_cases) {
-    const auto refused = CompileLoggedJson(filter, FilterVersion::kV2);
-    EXPECT_EQ(refused.status().code(), absl::StatusCode::kInvalidArgument) << filter;
-    EXPECT_THAT(std::string(refused.status().message()), HasSubstr(what));
+    const auto compiled = CompileLoggedJson(filter, FilterVersion::kV2);
+    EXPECT_EQ(compiled.status().code(), absl::StatusCode::kInvalidArgument) << filter;
+    EXPECT_THAT(std::string(compiled.status().message()), HasSubstr(what));
   }
   std::string fields = R"({"text_analysis":{"a":{})";
   for (int i = 0; i < 300; ++i) fields += fmt::format(R"(,"{}":{{}})", i);

@@ -329,8 +329,8 @@ class FilterJsonReader {
 
   // Leaves a bound of any other type without a value, which CompileFilter rejects.
   static Status ReadBound(Value value, model::Range::Bound* out) {
-    if (uint64_t natural = 0; value.get(natural) == simdjson::SUCCESS) {
-      out->set_unsigned_integer(natural);
+    if (uint64_t non_negative = 0; value.get(non_negative) == simdjson::SUCCESS) {
+      out->set_unsigned_integer(non_negative);
     } else if (int64_t integer = 0; value.get(integer) == simdjson::SUCCESS) {
       out->set_integer(integer);
     } else if (double number = 0; value.get(number) == simdjson::SUCCESS) {

@@ -18,7 +18,7 @@ constexpr std::string_view kPayload = R"({
   "parts": [{"name": "Mitte", "people": 380000, "rivers": ["Spree"]}, {"name": "Pankow", "people": 410000}]
 })";
 
-bool Passes(const std::string& filter, std::string_view payload = kPayload) {
+bool FilterMatches(const std::string& filter, std::string_view payload = kPayload) {
   const auto parsed = CompileFilter(JsonFilter(filter));
   EXPECT_TRUE(parsed.ok()) << parsed.status();
   if (!parsed.ok()) return false;
@@ -27,41 +27,43 @@ bool Passes(const std::string& filter, std::string_view payload = kPayload) {
   EXPECT_TRUE(matches.ok()) << matches.status();
   return matches.value_or(false);
 }
-bool Holds(const std::string& condition) {
-  return Passes(fmt::format(R"({{"must":[{}]}})", condition));
+bool ConditionMatches(const std::string& condition) {
+  return FilterMatches(fmt::format(R"({{"must":[{}]}})", condition));
 }
-bool Field(const std::string& key, const std::string& predicate) {
-  return Holds(fmt::format(R"({{"key":"{}",{}}})", key, predicate));
+bool FieldMatches(const std::string& key, const std::string& predicate) {
+  return ConditionMatches(fmt::format(R"({{"key":"{}",{}}})", key, predicate));
 }
 
 TEST(FilterTest, MatchesEqualValues) {
-  EXPECT_TRUE(Field("name", R"("match":{"value":"Berlin"})"));
-  EXPECT_FALSE(Field("name", R"("match":{"value":"berlin"})"));
-  EXPECT_TRUE(Field("people", R"("match":{"value":3645000})"));
-  EXPECT_FALSE(Field("people", R"("match":{"value":"3645000"})"));
-  EXPECT_FALSE(Field("area", R"("match":{"value":891})"));
-  EXPECT_TRUE(Field("capital", R"("match":{"value":true})"));
-  EXPECT_TRUE(Field("tags", R"("match":{"value":"old"})"));
-  EXPECT_TRUE(Field("counts", R"("match":{"any":[4,5]})"));
-  EXPECT_FALSE(Field("counts", R"("match":{"any":[]})"));
-  EXPECT_TRUE(Field("counts", R"("match":{"except":[1]})"));
-  EXPECT_FALSE(Field("counts", R"("match":{"except":[1,5]})"));
-  EXPECT_TRUE(Field("people", R"("match":{"except":["a"]})"));
-  EXPECT_FALSE(Field("none", R"("match":{"except":["a"]})"));
-  EXPECT_FALSE(Field("missing", R"("match":{"except":["a"]})"));
+  EXPECT_TRUE(FieldMatches("name", R"("match":{"value":"Berlin"})"));
+  EXPECT_FALSE(FieldMatches("name", R"("match":{"value":"berlin"})"));
+  EXPECT_TRUE(FieldMatches("people", R"("match":{"value":3645000})"));
+  EXPECT_FALSE(FieldMatches("people", R"("match":{"value":"3645000"})"));
+  EXPECT_FALSE(FieldMatches("area", R"("match":{"value":891})"));
+  EXPECT_TRUE(FieldMatches("capital", R"("match":{"value":true})"));
+  EXPECT_TRUE(FieldMatches("tags", R"("match":{"value":"old"})"));
+  EXPECT_TRUE(FieldMatches("counts", R"("match":{"any":[4,5]})"));
+  EXPECT_FALSE(FieldMatches("counts", R"("match":{"any":[]})"));
+  EXPECT_TRUE(FieldMatches("counts", R"("match":{"except":[1]})"));
+  EXPECT_FALSE(FieldMatches("counts", R"("match":{"except":[1,5]})"));
+  EXPECT_TRUE(FieldMatches("people", R"("match":{"except":["a"]})"));
+  EXPECT_FALSE(FieldMatches("none", R"("match":{"except":["a"]})"));
+  EXPECT_FALSE(FieldMatches("missing", R"("match":{"except":["a"]})"));
 }
 
 // JSON allows integers that do not fit in 64 bits.
 TEST(FilterTest, HugeIntegersAreNumbers) {
   constexpr std::string_view kHuge =
       R"({"a \" 99999999999999999999":"b","n":[18446744073709551616,-9223372036854775809],"m":9007199254740993})";
-  EXPECT_TRUE(Passes(R"({"must":[{"key":"n","range":{"gt":1e19}}]})", kHuge));
-  EXPECT_TRUE(Passes(R"({"must":[{"key":"n","range":{"lt":-9e18}}]})", kHuge));
-  EXPECT_TRUE(Passes(R"({"must":[{"key":"m","match":{"value":9007199254740993}}]})", kHuge));
-  EXPECT_FALSE(Passes(R"({"must":[{"key":"m","match":{"value":1}}]})", kHuge));
+  EXPECT_TRUE(FilterMatches(R"({"must":[{"key":"n","range":{"gt":1e19}}]})", kHuge));
+  EXPECT_TRUE(FilterMatches(R"({"must":[{"key":"n","range":{"lt":-9e18}}]})", kHuge));
+  EXPECT_TRUE(FilterMatches(R"({"must":[{"key":"m","match":{"value":9007199254740993}}]})", kHuge));
+  EXPECT_FALSE(FilterMatches(R"({"must":[{"key":"m","match":{"value":1}}]})", kHuge));
   // They are also allowed in filters.
-  EXPECT_TRUE(Passes(R"({"must":[{"key":"m","range":{"lt":100000000000000000000}}]})", kHuge));
-  EXPECT_FALSE(Passes(R"({"must":[{"key":"n","range":{"gte":100000000000000000000}}]})", kHuge));
+  EXPECT_TRUE(
+      FilterMatches(R"({"must":[{"key":"m","range":{"lt":100000000000000000000}}]})", kHuge));
+  EXPECT_FALSE(
+      FilterMatches(R"({"must":[{"key":"n","range":{"gte":100000000000000000000}}]})", kHuge));
 }
 
 TEST(FilterTest, VersionOneSemanticsAreUnchanged) {
@@ -112,7 +114,7 @@ TEST(FilterTest, VersionTwoSemanticsAreUnchanged) {
           fmt::format(R"({{"must":{{"key":"a","match":{{"{}":"{}"}}}}}})", kind, query);
       EXPECT_FALSE(*Matches(*CompileLoggedJson(filter, FilterVersion::kV2), {.payload = payload}))
           << filter;
-      EXPECT_TRUE(Passes(filter, payload)) << filter;
+      EXPECT_TRUE(FilterMatches(filter, payload)) << filter;
     }
   }
   const char* const negative =
@@ -122,43 +124,45 @@ TEST(FilterTest, VersionTwoSemanticsAreUnchanged) {
 }
 
 TEST(FilterTest, UnindexedTextMatchesByTokens) {
-  EXPECT_TRUE(Field("tags", R"("match":{"text":"island, OLD"})"));
-  EXPECT_FALSE(Field("tags", R"("match":{"text":"um Is"})"));
-  EXPECT_TRUE(Field("tags", R"("match":{"substring":"um Is"})"));
-  EXPECT_FALSE(Field("tags", R"("match":{"substring":"island"})"));
-  EXPECT_TRUE(Field("tags", R"("match":{"phrase":"museum island"})"));
-  EXPECT_FALSE(Field("tags", R"("match":{"phrase":"old museum"})"));
-  EXPECT_TRUE(Field("tags", R"("match":{"text_any":"nothing island"})"));
-  EXPECT_FALSE(Field("tags", R"("match":{"text_any":"nothing Isl"})"));
-  EXPECT_FALSE(Field("tags", R"("match":{"text_any":" "})"));
-  EXPECT_TRUE(Field("name", R"("match":{"prefix":"Ber"})"));
-  EXPECT_FALSE(Field("people", R"("match":{"text":""})"));
+  EXPECT_TRUE(FieldMatches("tags", R"("match":{"text":"island, OLD"})"));
+  EXPECT_FALSE(FieldMatches("tags", R"("match":{"text":"um Is"})"));
+  EXPECT_TRUE(FieldMatches("tags", R"("match":{"substring":"um Is"})"));
+  EXPECT_FALSE(FieldMatches("tags", R"("match":{"substring":"island"})"));
+  EXPECT_TRUE(FieldMatches("tags", R"("match":{"phrase":"museum island"})"));
+  EXPECT_FALSE(FieldMatches("tags", R"("match":{"phrase":"old museum"})"));
+  EXPECT_TRUE(FieldMatches("tags", R"("match":{"text_any":"nothing island"})"));
+  EXPECT_FALSE(FieldMatches("tags", R"("match":{"text_any":"nothing Isl"})"));
+  EXPECT_FALSE(FieldMatches("tags", R"("match":{"text_any":" "})"));
+  EXPECT_TRUE(FieldMatches("name", R"("match":{"prefix":"Ber"})"));
+  EXPECT_FALSE(FieldMatches("people", R"("match":{"text":""})"));
 }
 
 TEST(FilterTest, RangesMatchNumbersAndDatetimes) {
-  EXPECT_TRUE(Field("area", R"("range":{"gt":891,"lte":891.7})"));
-  EXPECT_FALSE(Field("area", R"("range":{"lt":891.7})"));
-  EXPECT_TRUE(Field("counts", R"("range":{"gte":5})"));
-  EXPECT_FALSE(Field("name", R"("range":{"gte":0})"));
-  EXPECT_TRUE(Field("founded", R"("range":{"lt":"1237-10-28T00:00:01Z"})"));
-  EXPECT_FALSE(Field("founded", R"("range":{"gte":"1237-10-28 02:00:00+01:00"})"));
+  EXPECT_TRUE(FieldMatches("area", R"("range":{"gt":891,"lte":891.7})"));
+  EXPECT_FALSE(FieldMatches("area", R"("range":{"lt":891.7})"));
+  EXPECT_TRUE(FieldMatches("counts", R"("range":{"gte":5})"));
+  EXPECT_FALSE(FieldMatches("name", R"("range":{"gte":0})"));
+  EXPECT_TRUE(FieldMatches("founded", R"("range":{"lt":"1237-10-28T00:00:01Z"})"));
+  EXPECT_FALSE(FieldMatches("founded", R"("range":{"gte":"1237-10-28 02:00:00+01:00"})"));
 }
 
 TEST(FilterTest, MatchesGeoConditions) {
-  EXPECT_TRUE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2300})"));
-  EXPECT_FALSE(Field("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2200})"));
+  EXPECT_TRUE(
+      FieldMatches("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2300})"));
+  EXPECT_FALSE(
+      FieldMatches("at", R"("geo_radius":{"center":{"lat":52.5,"lon":13.4},"radius":2200})"));
   // The box spans almost all longitudes.
-  EXPECT_TRUE(Field("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":170},
+  EXPECT_TRUE(FieldMatches("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":170},
                              "bottom_right":{"lat":50,"lon":14}})"));
-  EXPECT_FALSE(Field("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":14},
+  EXPECT_FALSE(FieldMatches("at", R"("geo_bounding_box":{"top_left":{"lat":60,"lon":14},
                               "bottom_right":{"lat":50,"lon":170}})"));
   const auto polygon = [](const std::string& interiors) {
     return R"("geo_polygon":{"exterior":{"points":[{"lat":50,"lon":10},{"lat":50,"lon":20},
               {"lat":55,"lon":15},{"lat":50,"lon":10}]},"interiors":[)" +
            interiors + "]}";
   };
-  EXPECT_TRUE(Field("at", polygon("")));
-  EXPECT_FALSE(Field("at", polygon(R"({"points":[{"lat":52,"lon":13},{"lat":52,"lon":14},
+  EXPECT_TRUE(FieldMatches("at", polygon("")));
+  EXPECT_FALSE(FieldMatches("at", polygon(R"({"points":[{"lat":52,"lon":13},{"lat":52,"lon":14},
                                       {"lat":53,"lon":13.4},{"lat":52,"lon":13}]})")));
 }
 
@@ -178,16 +182,16 @@ TEST(FilterTest, OnlyOldLogEntriesMatchOutOfRangeLocations) {
 
 TEST(FilterTest, MissingFieldIsEmptyAndNotNull) {
   for (const char* key : {"none", "empty", "missing"}) {
-    EXPECT_TRUE(Holds(fmt::format(R"({{"is_empty":{{"key":"{}"}}}})", key))) << key;
-    EXPECT_FALSE(Field(key, R"("is_empty":false)")) << key;
+    EXPECT_TRUE(ConditionMatches(fmt::format(R"({{"is_empty":{{"key":"{}"}}}})", key))) << key;
+    EXPECT_FALSE(FieldMatches(key, R"("is_empty":false)")) << key;
   }
-  EXPECT_FALSE(Holds(R"({"is_empty":{"key":"mixed"}})"));
-  EXPECT_TRUE(Holds(R"({"is_null":{"key":"none"}})"));
-  EXPECT_TRUE(Holds(R"({"is_null":{"key":"mixed"}})"));
-  EXPECT_FALSE(Holds(R"({"is_null":{"key":"missing"}})"));
-  EXPECT_TRUE(Field("tags", R"("values_count":{"gt":2})"));
-  EXPECT_TRUE(Field("missing", R"("values_count":{"lt":1})"));
-  EXPECT_TRUE(Field("name", R"("values_count":{"gte":1,"lte":1})"));
+  EXPECT_FALSE(ConditionMatches(R"({"is_empty":{"key":"mixed"}})"));
+  EXPECT_TRUE(ConditionMatches(R"({"is_null":{"key":"none"}})"));
+  EXPECT_TRUE(ConditionMatches(R"({"is_null":{"key":"mixed"}})"));
+  EXPECT_FALSE(ConditionMatches(R"({"is_null":{"key":"missing"}})"));
+  EXPECT_TRUE(FieldMatches("tags", R"("values_count":{"gt":2})"));
+  EXPECT_TRUE(FieldMatches("missing", R"("values_count":{"lt":1})"));
+  EXPECT_TRUE(FieldMatches("name", R"("values_count":{"gte":1,"lte":1})"));
 }
 
 TEST(FilterTest, NestedConditionsMustMatchSameObject) {
@@ -197,11 +201,11 @@ TEST(FilterTest, NestedConditionsMustMatchSameObject) {
                            {{"key":"people","range":{{"gt":{}}}}}]}}}}}})",
                        people);
   };
-  EXPECT_TRUE(Holds(nested(300'000)));
-  EXPECT_FALSE(Holds(nested(400'000)));  // Only the other object has that many.
-  EXPECT_TRUE(Field("parts[].people", R"("range":{"gt":400000})"));
-  EXPECT_TRUE(Field("parts[0].rivers", R"("match":{"value":"Spree"})"));
-  EXPECT_FALSE(Field("parts.people", R"("range":{"gt":0})"));
+  EXPECT_TRUE(ConditionMatches(nested(300'000)));
+  EXPECT_FALSE(ConditionMatches(nested(400'000)));  // Only the other object has that many.
+  EXPECT_TRUE(FieldMatches("parts[].people", R"("range":{"gt":400000})"));
+  EXPECT_TRUE(FieldMatches("parts[0].rivers", R"("match":{"value":"Spree"})"));
+  EXPECT_FALSE(FieldMatches("parts.people", R"("range":{"gt":0})"));
 }
 
 // A nested object has no id and no vectors, so in "must_not" these conditions would match
@@ -221,27 +225,30 @@ TEST(FilterTest, RejectsPointConditionsInsideNested) {
 TEST(FilterTest, ClausesCombine) {
   const std::string matching = R"({"has_id":[3,7]})";
   const std::string non_matching = R"({"has_vector":"text"})";
-  EXPECT_TRUE(Holds(matching));
-  EXPECT_FALSE(Holds(non_matching));
-  EXPECT_TRUE(Holds(R"({"has_vector":"image"})"));
-  EXPECT_TRUE(Passes("{}"));
-  EXPECT_TRUE(Passes("", ""));
-  EXPECT_TRUE(Passes(fmt::format(R"({{"must":{},"must_not":[{}]}})", matching, non_matching)));
-  EXPECT_TRUE(Passes(fmt::format(R"({{"should":[{},{}]}})", matching, non_matching)));
-  EXPECT_FALSE(Passes(fmt::format(R"({{"should":[{0},{0}]}})", non_matching)));
+  EXPECT_TRUE(ConditionMatches(matching));
+  EXPECT_FALSE(ConditionMatches(non_matching));
+  EXPECT_TRUE(ConditionMatches(R"({"has_vector":"image"})"));
+  EXPECT_TRUE(FilterMatches("{}"));
+  EXPECT_TRUE(FilterMatches("", ""));
+  EXPECT_TRUE(
+      FilterMatches(fmt::format(R"({{"must":{},"must_not":[{}]}})", matching, non_matching)));
+  EXPECT_TRUE(FilterMatches(fmt::format(R"({{"should":[{},{}]}})", matching, non_matching)));
+  EXPECT_FALSE(FilterMatches(fmt::format(R"({{"should":[{0},{0}]}})", non_matching)));
   const auto at_least = [&](int count) {
-    return Passes(fmt::format(R"({{"min_should":{{"conditions":[{0},{1},{0}],"min_count":{2}}}}})",
-                              matching, non_matching, count));
+    return FilterMatches(
+        fmt::format(R"({{"min_should":{{"conditions":[{0},{1},{0}],"min_count":{2}}}}})", matching,
+                    non_matching, count));
   };
   EXPECT_TRUE(at_least(2));
   EXPECT_FALSE(at_least(3));
-  EXPECT_TRUE(Holds(fmt::format(R"({{"must_not":[{{"must":[{}]}}]}})", non_matching)));
+  EXPECT_TRUE(ConditionMatches(fmt::format(R"({{"must_not":[{{"must":[{}]}}]}})", non_matching)));
 }
 
 TEST(FilterTest, SlicesAreDisjoint) {
   int count = 0;
   for (int index = 0; index < 5; ++index) {
-    count += Holds(fmt::format(R"({{"slice":{{"total":5,"index":{}}}}})", index)) ? 1 : 0;
+    count +=
+        ConditionMatches(fmt::format(R"({{"slice":{{"total":5,"index":{}}}}})", index)) ? 1 : 0;
   }
   EXPECT_EQ(count, 1);
   const auto error = [](const std::string& slice) {
