@@ -45,7 +45,7 @@ class Load:
         self.nodes = nodes
         self.requests = []
         self.failures = []  # requests that returned an error or reached no node
-        self.wrong = []
+        self.incorrect = []
         self.written = 0
         self._make = {"write": make_write, "search": make_search}
         self._check_search = check_search
@@ -150,8 +150,8 @@ class Load:
         if response.status != 200:
             return f"{response.status} {text[:300]!r}", False
         if kind == "search":
-            wrong = self._check_search(json.loads(text))
-            if wrong:
+            incorrect = self._check_search(json.loads(text))
+            if incorrect:
                 with self._lock:
-                    self.wrong.append(wrong)
+                    self.incorrect.append(incorrect)
         return "", False

@@ -1,7 +1,7 @@
 """Generates REST requests that are legal and small, but expensive to execute.
 
-Each multiplies something in the request by something in the data that `load` stores. `Probe`
-checks meanwhile that another collection and placement keep responding.
+The cost of each is the product of a size in the request and a size in the data that `load` stores.
+Meanwhile, `Probe` checks that another collection and the placement group keep responding.
 """
 
 import concurrent.futures

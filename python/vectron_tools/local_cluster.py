@@ -281,14 +281,14 @@ class Cluster:
 
 
 @contextlib.contextmanager
-def temporary(binary, directory, say, node_count=3):
-    """Yields a running cluster and deletes it afterwards. On error, passes log tails to `say`."""
+def temporary(binary, directory, print_status, node_count=3):
+    """Yields a running cluster and deletes it afterwards. On error, prints each log's tail."""
     cluster = Cluster(binary, directory)
     try:
         yield cluster.up(node_count)
     except Exception:
         for node in cluster.nodes:
-            say(f"\nLast lines of the log of {node.name}:\n{node.log_tail()}")
+            print_status(f"\nLast lines of the log of {node.name}:\n{node.log_tail()}")
         raise
     finally:
         cluster.delete()

@@ -86,7 +86,7 @@ export function ClusterPage() {
           <>
             {status.placement_error && (
               <Alert color="red" title="Placement is unavailable">
-                {status.placement_error}. The map shows only what this node knows.
+                {status.placement_error}. The map shows only this node's local view.
               </Alert>
             )}
             <NodeMetrics nodeId={status.node_id} />

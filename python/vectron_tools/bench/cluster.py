@@ -8,7 +8,7 @@ import statistics
 import time
 
 from vectron_tools import BUILD_DIR, cluster_load, local_cluster
-from vectron_tools.bench.reporting import BenchFailed, report, say
+from vectron_tools.bench.reporting import BenchFailed, print_status, report
 
 COLLECTION = "bench"
 DIMENSION = 64
@@ -29,7 +29,7 @@ class Bench:
         self.result = {}
 
     def cluster(self, name):
-        return local_cluster.temporary(self.arguments.binary, self.directory / name, say)
+        return local_cluster.temporary(self.arguments.binary, self.directory / name, print_status)
 
     def run(self):
         with self.cluster("failures") as cluster:
@@ -95,8 +95,8 @@ class Bench:
         end = time.monotonic()
         time.sleep(0.5)
         load.stop()
-        if load.wrong:
-            raise BenchFailed(f"{name}: incorrect response: {load.wrong[0]}")
+        if load.incorrect:
+            raise BenchFailed(f"{name}: incorrect response: {load.incorrect[0]}")
         paused = node if name == "pause" else None
         measured = {
             "write_s": load.longest("write", begin, end, paused),
@@ -105,7 +105,7 @@ class Bench:
             "requests": len(load.requests),
             "errors": sorted({request.error for request in load.failures})[:5],
         }
-        say(f"{name}: {json.dumps(measured)}")
+        print_status(f"{name}: {json.dumps(measured)}")
         self.result.setdefault(name, []).append(measured)
 
     def failures(self, cluster):

@@ -61,7 +61,7 @@ def measure(args, directory):
                     raise reporting.BenchFailed(f"{name} did not store {row_count} points")
             finally:
                 server.kill9()
-            reporting.say(f"round {number + 1}: {name}: {rates[name]:,.0f} points/s")
+            reporting.print_status(f"round {number + 1}: {name}: {rates[name]:,.0f} points/s")
         rounds.append(rates)
     return {"row_count": row_count, "rounds": rounds}
 

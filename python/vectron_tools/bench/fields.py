@@ -5,7 +5,7 @@ import threading
 import time
 
 from vectron_tools import texmex
-from vectron_tools.bench.reporting import BenchFailed, say
+from vectron_tools.bench.reporting import BenchFailed, print_status
 from vectron_tools.bench.rest import Connection, store_points
 
 POINTS = "/collections/points"
@@ -95,7 +95,9 @@ class PayloadIndexBench:
         return result
 
     def store(self, server, with_fields):
-        say(f"fields: storing {self.count:,} points {'with' if with_fields else 'without'} indexes")
+        print_status(
+            f"fields: storing {self.count:,} points {'with' if with_fields else 'without'} indexes"
+        )
         Connection(server).call(
             "PUT",
             POINTS,
@@ -128,7 +130,7 @@ class PayloadIndexBench:
 
     def new_index(self, server):
         """Times a new index from creation to its first result, with concurrent searches."""
-        say(f"fields: indexing {LATE_FIELD} during searches")
+        print_status(f"fields: indexing {LATE_FIELD} during searches")
         searches = BackgroundSearcher(server, self.queries)
         searches.start()
         time.sleep(self.settle_s)
@@ -152,7 +154,7 @@ class PayloadIndexBench:
 
     def restart(self, server):
         """Times a restart after kill -9 until the first correct filtered search."""
-        say("fields: kill -9 and restart")
+        print_status("fields: kill -9 and restart")
         query = {"query": self.queries[0], "limit": 10, "filter": FILTER, "params": {"exact": True}}
         expected = Connection(server).call("POST", POINTS + "/points/query", query)["result"]
         # A clean restart writes an index checkpoint, which a long-running server would have.

@@ -1,6 +1,6 @@
 """Measures the disk space, memory, restart time and search latency of one collection.
 
-The vectors are synthetic, so the results say nothing about recall.
+The vectors are synthetic, so the results do not measure recall.
 """
 
 import argparse
@@ -71,7 +71,7 @@ def load(server, args, directory):
     path = directory / "base.fvecs"
     for first in range(0, args.count, CHUNK_ROWS):
         write_vectors(path, min(CHUNK_ROWS, args.count - first), args.dimension, 1 + first)
-    reporting.say(f"loading and indexing {args.count:,} vectors")
+    reporting.print_status(f"loading and indexing {args.count:,} vectors")
     flags = ["--input", path, "--batch", 100, "--retry-seconds", 600]
     begin = time.monotonic()
     server.bench("ingest", *flags, "--wait-indexed", "--quiet", timeout_s=TIMEOUT_S)
@@ -97,7 +97,7 @@ def measure(args, directory):
         try:
             empty_bytes = server.start().memory_bytes("RssAnon")
             result["load_s"] = load(server, args, directory)
-            # Compaction writes a checkpoint and truncates the Raft log, as time would.
+            # Compaction writes a checkpoint and truncates the Raft log, as on a long-running server.
             server.client("admin", "compact", "--collection", "bench", timeout_s=TIMEOUT_S)
             server.stop(TIMEOUT_S)
             result["disk_bytes"] = sum(path.stat().st_blocks * 512 for path in files_in(data))

@@ -9,9 +9,9 @@ import sys
 
 from vectron_tools import BUILD_DIR, vectron_process
 from vectron_tools.bench import fields
-from vectron_tools.bench.reporting import report, say
+from vectron_tools.bench.reporting import print_status, report
 from vectron_tools.bench.rest import Connection, encode, store_points
-from vectron_tools.bench.texts import Texts, passes, recall
+from vectron_tools.bench.texts import Texts, matches_filter, recall
 
 TEXTS = "/collections/texts"
 PARTS = ["filters", "words", "fields"]
@@ -55,10 +55,10 @@ class Bench:
             server.start(timeout_s=600)
             self.store_texts(server)
             client = Connection(server)
-            say("waiting for the index")
+            print_status("waiting for the index")
             client.wait_green(TEXTS)
             for part in parts:
-                say(f"{part} ...")
+                print_status(f"{part} ...")
                 self.result[part] = getattr(self, part)(client)
             server.stop()
         finally:
@@ -72,7 +72,7 @@ class Bench:
             if client.call("GET", TEXTS)["result"]["points_count"] == base.count:
                 return
             client.call("DELETE", TEXTS)
-        say(f"storing {base.count:,} texts")
+        print_status(f"storing {base.count:,} texts")
         client.call(
             "PUT",
             TEXTS,
@@ -173,12 +173,12 @@ class Bench:
                 }
                 for text, group in by_filter.items()
             ),
-            key=lambda one: -one["factor"],
+            key=lambda entry: -entry["factor"],
         )
-        for one in worst[:5]:
-            say(
-                f"  {one['factor']:.1f}x: {one['matches']:,} match, {'/'.join(one['plans'])}: "
-                f"{json.dumps(one['filter'])}"
+        for entry in worst[:5]:
+            print_status(
+                f"  {entry['factor']:.1f}x: {entry['matches']:,} match, {'/'.join(entry['plans'])}: "
+                f"{json.dumps(entry['filter'])}"
             )
         return {
             "queries": len(queries),
@@ -203,7 +203,8 @@ class Bench:
             "plan": explained["plan"],
             "compared": explained["compared_count"],
             "forbidden": sum(
-                not passes(self.texts.payloads[point["id"]], query["filter"]) for point in points
+                not matches_filter(self.texts.payloads[point["id"]], query["filter"])
+                for point in points
             ),
             "plain": [],
             "filtered": [],
@@ -232,52 +233,52 @@ def table_rows(result):
         rows.append((label, text, goal, met))
 
     if "filters" in result:
-        found = result["filters"]
-        row("search without a filter, server CPU", f"{found['plain_us']:.0f} us")
+        stats = result["filters"]
+        row("search without a filter, server CPU", f"{stats['plain_us']:.0f} us")
         row(
             "with a filter: median",
-            f"{found['factor_median']:.2f}x",
+            f"{stats['factor_median']:.2f}x",
             "1.2x",
-            found["factor_median"] <= 1.2,
+            stats["factor_median"] <= 1.2,
         )
         row(
             "with a filter: worst filter",
-            f"{found['factor_worst_filter']:.2f}x",
+            f"{stats['factor_worst_filter']:.2f}x",
             "4x",
-            found["factor_worst_filter"] <= 4,
+            stats["factor_worst_filter"] <= 4,
         )
-        for plan, group in found["by_plan"].items():
+        for plan, group in stats["by_plan"].items():
             row(
                 f"  {plan}: {group['queries']} queries",
                 f"median {group['factor_median']:.2f}x, max "
                 f"{group['factor_max']:.2f}x, recall {group['recall']:.4f}",
             )
-        row(f"recall@{K}, all queries", f"{found['recall']:.4f}", "0.97", found["recall"] >= 0.97)
+        row(f"recall@{K}, all queries", f"{stats['recall']:.4f}", "0.97", stats["recall"] >= 0.97)
         row(
             "queries with recall below 0.5",
-            f"{found['recall_under_half']} of {found['queries']}",
+            f"{stats['recall_under_half']} of {stats['queries']}",
             "3 of 1,000",
-            found["recall_under_half"] * 1000 <= 3 * found["queries"],
+            stats["recall_under_half"] * 1000 <= 3 * stats["queries"],
         )
         row(
             "results that violate their filter",
-            f"{found['forbidden']}",
+            f"{stats['forbidden']}",
             "0",
-            found["forbidden"] == 0,
+            stats["forbidden"] == 0,
         )
     if "words" in result:
-        found = result["words"]
+        stats = result["words"]
         row(
             "BM25 over descriptions, top 10, server CPU",
-            f"median {found['words_us']:.0f} us, worst {found['words_worst_us']:.0f} us",
+            f"median {stats['words_us']:.0f} us, worst {stats['words_worst_us']:.0f} us",
             "500 us",
-            found["words_us"] <= 500,
+            stats["words_us"] <= 500,
         )
         row(
             "hybrid search (RRF) relative to dense search",
-            f"{found['both_factor']:.2f}x",
+            f"{stats['both_factor']:.2f}x",
             "3x",
-            found["both_factor"] <= 3,
+            stats["both_factor"] <= 3,
         )
     if "fields" in result:
         rows += fields.table_rows(result["fields"])

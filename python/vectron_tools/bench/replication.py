@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from vectron_tools import BUILD_DIR, local_cluster
 from vectron_tools.bench import rest, texts
-from vectron_tools.bench.reporting import BenchFailed, report, say
+from vectron_tools.bench.reporting import BenchFailed, print_status, report
 
 COLLECTION = "/collections/bench"
 REPLICAS_MAX = 3
@@ -105,9 +105,9 @@ class Bench:
         with contextlib.ExitStack() as stack:
             clusters = []
             for number, binary in enumerate(self.arguments.binary):
-                say(f"{layout}: loading {self.rows:,} points with {binary}")
+                print_status(f"{layout}: loading {self.rows:,} points with {binary}")
                 directory = self.directory / f"{layout}-{number}"
-                cluster = local_cluster.temporary(binary, directory, say, layout.nodes)
+                cluster = local_cluster.temporary(binary, directory, print_status, layout.nodes)
                 clusters.append(stack.enter_context(cluster))
                 self.fill(clusters[-1], layout)
             result = {}
@@ -117,7 +117,7 @@ class Bench:
                     sides = list(zip(clusters, result[name]))
                     for cluster, rounds in sides[:: -1 if number % 2 else 1]:
                         rounds.append(self.measure(cluster, requests, settle=name == UPSERT))
-                say(f"{layout}: {name}: {describe(result[name])}")
+                print_status(f"{layout}: {name}: {describe(result[name])}")
             return result
 
     def fill(self, cluster, layout):

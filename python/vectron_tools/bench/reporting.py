@@ -15,7 +15,7 @@ class BenchFailed(Exception):
     """A measurement could not be taken, or the server lost data."""
 
 
-def say(text):
+def print_status(text):
     print(text, file=sys.stderr, flush=True)
 
 
@@ -30,7 +30,7 @@ def report(name, out, measure, table_rows):
     try:
         result = measure(directory)
     except KeyboardInterrupt:
-        say(f"{name}: interrupted")
+        print_status(f"{name}: interrupted")
         sys.exit(130)
     except (
         BenchFailed,
@@ -39,7 +39,7 @@ def report(name, out, measure, table_rows):
         OSError,
         subprocess.SubprocessError,
     ) as error:
-        say(f"{name}: failed: {error}")
+        print_status(f"{name}: failed: {error}")
         sys.exit(1)
     finally:
         shutil.rmtree(directory, ignore_errors=True)

@@ -133,7 +133,7 @@ class Benchmark:
             return self.search(server, "--rate", rate, "--duration", seconds)["latency_ms"]["p99"]
 
         with repeating(write) as writes:
-            # Searches must last for a whole backup, so that they meet all its phases.
+            # Searches must last for a whole backup, so that they overlap all its phases.
             seconds = max(self.args.seconds, back_up())
             idle_p99_ms = p99_ms(seconds)
             with repeating(back_up) as backups:
@@ -151,9 +151,9 @@ def measure(args, directory):
     with contextlib.ExitStack() as stack:
         benchmark = Benchmark(args, directory, stack)
         restore = benchmark.measure_restore()
-        reporting.say(f"restore: {restore}")
+        reporting.print_status(f"restore: {restore}")
         tls = [benchmark.measure_tls(number) for number in range(args.rounds)]
-        reporting.say(f"searches per second: {tls}")
+        reporting.print_status(f"searches per second: {tls}")
         benchmark.plain.kill9()
         rate = args.load * statistics.median(each["secured"] for each in tls)
         backup = [benchmark.measure_backup(rate) for _ in range(args.backup_rounds)]
@@ -202,7 +202,7 @@ def main(argv=None):
     add = parser.add_argument
     add("data", type=pathlib.Path, help="a directory with a TEXMEX data set")
     add("--rows", type=int, default=0, help="how many base vectors to load; 0 loads all")
-    add("--rounds", type=int, default=7, help="of the TLS comparison")
+    add("--rounds", type=int, default=7, help="rounds of the TLS comparison")
     add("--backup-rounds", type=int, default=3)
     add("--seconds", type=float, default=3, help="the minimum length of a search run")
     add("--clients", type=int, default=8)

@@ -16,7 +16,7 @@ import threading
 import time
 
 from vectron_tools import BUILD_DIR, texmex, vectron_process
-from vectron_tools.bench.reporting import BenchFailed, report, say
+from vectron_tools.bench.reporting import BenchFailed, print_status, report
 
 COLLECTION = "bench"
 K = 10
@@ -158,11 +158,11 @@ class Bench:
 
     def hnswlib(self):
         """Starts the baseline, which stays alive so that its searches can be interleaved."""
-        say("hnswlib: building the same index in memory, 2 threads")
+        print_status("hnswlib: building the same index in memory, 2 threads")
         return InProcess(self.arguments, "hnswlib", self.data)
 
     def ingest(self, server):
-        say("vectron: ingesting, 8 clients x 1,000 points")
+        print_status("vectron: ingesting, 8 clients x 1,000 points")
         before = server.written_bytes()
         result = server.bench(
             "ingest",
@@ -189,7 +189,7 @@ class Bench:
         )
         written_indexed = server.written_bytes() - before
         settle_s = 6 if self.arguments.quick else 30
-        say(f"waiting {settle_s} s for the server to settle")
+        print_status(f"waiting {settle_s} s for the server to settle")
         time.sleep(settle_s)
         return {
             "acked_s": result["acked_seconds"],
@@ -226,12 +226,14 @@ class Bench:
         )["runs"][0]
 
     def searches(self, server):
-        say(f"looking for the smallest ef with recall@{K} >= {TARGET_RECALL} over all queries")
+        print_status(
+            f"looking for the smallest ef with recall@{K} >= {TARGET_RECALL} over all queries"
+        )
         found = self.search(server, "--target-recall", TARGET_RECALL, "--clients", 2)
         ef = found["ef"]
         result = {"ef": ef, "recall": found[f"recall_at_{K}"], "closed": {}, "open": {}}
         for clients in (1, 2, 8):
-            say(f"closed loop, {clients} clients, ef {ef}")
+            print_status(f"closed loop, {clients} clients, ef {ef}")
             result["closed"][clients] = self.search(
                 server,
                 "--ef",
@@ -246,7 +248,7 @@ class Bench:
                 server.pid,
             )
         for rate in (100, 500, 1000):
-            say(f"open loop, {rate} searches per second, ef {ef}")
+            print_status(f"open loop, {rate} searches per second, ef {ef}")
             result["open"][rate] = self.search(
                 server,
                 "--ef",
@@ -292,14 +294,14 @@ class Bench:
         pauses that the server sees ("paced").
         """
         rounds, seconds = (1, 1) if self.arguments.quick else (COST_ROUNDS, COST_SECONDS)
-        say(f"hnswlib: looking for the smallest ef with recall@{K} >= {TARGET_RECALL}")
+        print_status(f"hnswlib: looking for the smallest ef with recall@{K} >= {TARGET_RECALL}")
         hnswlib_ef = hnswlib.smallest_ef(self.queries)
-        say("building the same index in process")
+        print_status("building the same index in process")
         in_process = InProcess(self.arguments, "vectron", self.data)
         result = {"build": in_process.build, "hnswlib_ef": hnswlib_ef, "rounds": []}
         try:
             for number in range(1, rounds + 1):
-                say(f"cost of a search, round {number} of {rounds}")
+                print_status(f"cost of a search, round {number} of {rounds}")
                 result["rounds"].append(
                     self.cost_round(server, ef, in_process, seconds)
                     | self.busy_round(server, ef, hnswlib, hnswlib_ef, seconds)
@@ -498,7 +500,7 @@ class Bench:
                     "--quiet",
                     timeout_s=3600,
                 )
-                say(
+                print_status(
                     f"kill {number} of {count}: {checked['acknowledged']:,} acknowledged points "
                     f"intact, {checked['unacknowledged_present']:,} unacknowledged; restart "
                     f"{restart:.2f} s{'' if interrupted else ' (ingestion had finished)'}"
@@ -529,9 +531,9 @@ class Bench:
             result["search"] = self.searches(server)
             result["costs"] = self.costs(server, result["search"]["ef"], hnswlib)
             hnswlib.close()
-            say("kill -9, then restart")
+            print_status("kill -9, then restart")
             result["restart_after_kill_s"] = self.restart(server, server.kill9)
-            say("SIGTERM, then restart")
+            print_status("SIGTERM, then restart")
             result["restart_after_stop_s"] = self.restart(server, server.stop)
             result["resident_after_restart_bytes"] = server.memory_bytes("VmRSS")
             server.stop()

@@ -39,7 +39,7 @@ def recall(query, points):
     return min(hits, len(scores)) / len(scores)
 
 
-def passes(payload, filter_):
+def matches_filter(payload, filter_):
     """Evaluates a filter from queries.jsonl locally, independently of the server."""
     if "key" in filter_:
         return _matches(payload.get(filter_["key"]), filter_)
@@ -48,9 +48,9 @@ def passes(payload, filter_):
         raise BenchFailed(f"unsupported filter clauses: {', '.join(sorted(unknown))}")
     should = filter_.get("should", [])
     return (
-        all(passes(payload, condition) for condition in filter_.get("must", []))
-        and (not should or any(passes(payload, condition) for condition in should))
-        and not any(passes(payload, condition) for condition in filter_.get("must_not", []))
+        all(matches_filter(payload, condition) for condition in filter_.get("must", []))
+        and (not should or any(matches_filter(payload, condition) for condition in should))
+        and not any(matches_filter(payload, condition) for condition in filter_.get("must_not", []))
     )
 
 
@@ -58,8 +58,8 @@ def _matches(found, condition):
     values = found if isinstance(found, list) else [] if found is None else [found]
     if "match" in condition:
         match = condition["match"]
-        wanted = match["any"] if "any" in match else [match["value"]]
-        return any(value in wanted for value in values)
+        expected = match["any"] if "any" in match else [match["value"]]
+        return any(value in expected for value in values)
     compare = {
         "lt": lambda a, b: a < b,
         "lte": lambda a, b: a <= b,

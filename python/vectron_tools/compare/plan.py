@@ -63,7 +63,7 @@ PROFILES = {
 
 @dataclass(frozen=True)
 class Cell:
-    """The unit that is measured, stored and resumed."""
+    """One experiment on one system with one set of parameters. Stored and resumed as a unit."""
 
     experiment: str
     system: str

@@ -1,4 +1,4 @@
-"""Measures the cells of a plan and contains their failures."""
+"""Measures the cells of a plan. A cell that fails does not affect the others."""
 
 import contextlib
 import errno
@@ -18,7 +18,7 @@ _FREE_BYTES_MIN = 256 * 2**20
 
 
 class _Abort(BaseException):
-    """Ends a cell. It is no Exception, so that the interrupted code cannot swallow it."""
+    """Aborts a cell. Derives from BaseException so that the interrupted code cannot swallow it."""
 
 
 @contextlib.contextmanager
@@ -127,7 +127,7 @@ class Runner:
             return {"result": operations.measure(self._charts[cell.system])}
         if self._driver is None:
             self._deploy(cell)
-            # Loading the collection is the ingestion experiment, which always leads its group.
+            # Loading the collection is the ingestion experiment, which always comes first in its group.
             result = ingestion.measure(self._deployment, self._driver, self._data, cell)
         if cell.experiment == "search":
             result = search.measure(self._deployment, self._driver, self._data, cell, self._profile)

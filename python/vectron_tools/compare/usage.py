@@ -12,7 +12,7 @@ _SAMPLE_INTERVAL_S = 0.5
 
 
 def generator_limited(generator_cores, machine_cores, core_count):
-    """Tells whether the generator held a run back, given the average numbers of busy cores.
+    """Returns whether the load generator was the bottleneck, given the average busy cores.
 
     Python runs on one core at most. On a saturated machine it also takes CPU from the servers.
     """

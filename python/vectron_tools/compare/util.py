@@ -37,7 +37,7 @@ def http(method, address, path, body=None, timeout_s=10, missing_ok=False):
 
 
 def accepts_connections(address):
-    """Tells whether a TCP connection to HOST:PORT succeeds."""
+    """Returns whether a TCP connection to HOST:PORT succeeds."""
     try:
         socket.create_connection(tuple(address.rsplit(":", 1)), timeout=5).close()
     except OSError:

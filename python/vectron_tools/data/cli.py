@@ -175,7 +175,7 @@ def _grpc_address(args):
     if args.grpc:
         return args.grpc
     url = urllib.parse.urlsplit(args.url)
-    # With other ports, 6334 may well belong to a different server on the same host.
+    # With other ports, 6334 may belong to a different server on the same host.
     if url.port != 6333:
         raise TransferError(f"{args.url} does not use port 6333, so --grpc HOST:PORT is required")
     return url.netloc.removesuffix("6333") + "6334"

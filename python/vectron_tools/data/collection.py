@@ -32,10 +32,10 @@ class Settings(msgspec.Struct):
         return self.config.get("vectors", [])
 
 
-def allowed_page_size(strict_mode, wanted):
-    """Returns how many of `wanted` items a scroll may request."""
+def allowed_page_size(strict_mode, requested):
+    """Returns how many of `requested` items a scroll may request."""
     limit = strict_mode.get("enabled") and strict_mode.get("max_query_limit")
-    return min(wanted, limit or wanted)
+    return min(requested, limit or requested)
 
 
 def payload_indexes(info):

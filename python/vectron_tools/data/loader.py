@@ -105,7 +105,9 @@ class Loader:
         collection_id = self._collection.unique_id()
         saved = checkpoint.load(options.checkpoint_path, _State)
         same_source = saved and saved.source == source
-        if same_source and saved.collection_id is None:  # It stopped around the creation.
+        if (
+            same_source and saved.collection_id is None
+        ):  # Interrupted while creating the collection.
             return saved
         same_collection = saved and collection_id and saved.collection_id == collection_id
         if saved and not options.restart:

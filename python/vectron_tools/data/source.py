@@ -82,7 +82,7 @@ class InputFile(NamedTuple):
 
 
 def _suffix(path):
-    """Returns the extension that tells the format. JSONL files may have .gz after it."""
+    """Returns the extension that identifies the format. JSONL files may have .gz after it."""
     name = path.name.lower()
     if name.endswith((".jsonl.gz", ".ndjson.gz", ".json.gz")):
         name = name.removesuffix(".gz")

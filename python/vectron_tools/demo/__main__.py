@@ -37,7 +37,7 @@ class DemoFailed(Exception):
     """A check of the demo failed."""
 
 
-def say(text):
+def print_status(text):
     print(text, flush=True)
 
 
@@ -59,10 +59,10 @@ def load_data_set(arguments, directory):
         data = texmex.find_texmex(arguments.data)
     else:
         data = texmex.fashion_mnist(directory)
-    say(f"Data: {data.name}, base {data.base}, queries {data.queries}")
+    print_status(f"Data: {data.name}, base {data.base}, queries {data.queries}")
     if data.groundtruth is None:
         data.groundtruth = directory / "groundtruth.ivecs"
-        say("Computing the ground truth: the exact nearest neighbors of every query")
+        print_status("Computing the ground truth: the exact nearest neighbors of every query")
         subprocess.run(
             [
                 str(arguments.binary),
@@ -85,7 +85,7 @@ def load_data_set(arguments, directory):
 
 
 def ingest(server, data, directory):
-    say("\nIngesting: 8 clients, 1,000 points per request, acknowledged once on disk")
+    print_status("\nIngesting: 8 clients, 1,000 points per request, acknowledged once on disk")
     return server.bench(
         "ingest",
         "--create",
@@ -110,7 +110,7 @@ def ingest(server, data, directory):
 
 def search(server, data, directory):
     """Finds the ef for the target recall, saves the search results and measures speed."""
-    say(f"\nSearching: finding the smallest ef with recall@{K} >= {TARGET_RECALL}")
+    print_status(f"\nSearching: finding the smallest ef with recall@{K} >= {TARGET_RECALL}")
     common = ["search", "--collection", COLLECTION, "--queries", data.queries, "--k", K]
     found = server.bench(
         *common,
@@ -187,7 +187,7 @@ def crash_and_restart(server, data, directory):
     sample_count = min(SAMPLE_QUERIES, reader.count)
     probe = reader.row(0)
     reader.close()
-    say(f"\nCrash test: running {sample_count} exact searches, then kill -9 {server.pid}")
+    print_status(f"\nCrash test: running {sample_count} exact searches, then kill -9 {server.pid}")
     before = exact_results(server, data, sample_count, directory / "exact-before.jsonl")
     expected = rest_search(server, probe)
     if not expected:
@@ -202,7 +202,7 @@ def crash_and_restart(server, data, directory):
             raise DemoFailed("no correct search result 120 s after the restart")
         time.sleep(0.01)
     restart_s = time.monotonic() - start
-    say(f"Restarted: first correct search after {restart_s:.2f} s. Verifying every point")
+    print_status(f"Restarted: first correct search after {restart_s:.2f} s. Verifying every point")
     checked = server.bench(
         "verify",
         "--collection",
@@ -236,12 +236,14 @@ def add_labels(server, data):
 
 
 def keep_data(arguments, data_dir):
-    """Moves the stopped server's data to the output directory and tells how to open it."""
+    """Moves the stopped server's data to the output directory and prints how to open it."""
     kept = arguments.out / "demo-data"
     shutil.rmtree(kept, ignore_errors=True)
     shutil.move(data_dir, kept)
-    say("\nTo explore this data in the web console at http://127.0.0.1:6333/dashboard, run:\n")
-    say("  " + shlex.join([str(arguments.binary), "serve", "--data-dir", str(kept)]))
+    print_status(
+        "\nTo explore this data in the web console at http://127.0.0.1:6333/dashboard, run:\n"
+    )
+    print_status("  " + shlex.join([str(arguments.binary), "serve", "--data-dir", str(kept)]))
 
 
 def table(data, ingested, found, runs, restart):
@@ -274,10 +276,12 @@ def table(data, ingested, found, runs, restart):
 def print_table(rows):
     widths = [max(len(row[i]) for row in rows) for i in range(2)]
     line = "+" + "+".join("-" * (width + 2) for width in widths) + "+"
-    say("\n" + line)
+    print_status("\n" + line)
     for row in rows:
-        say("| " + " | ".join(cell.ljust(width) for cell, width in zip(row, widths)) + " |")
-    say(line)
+        print_status(
+            "| " + " | ".join(cell.ljust(width) for cell, width in zip(row, widths)) + " |"
+        )
+    print_status(line)
 
 
 def run(arguments, directory):
@@ -285,7 +289,7 @@ def run(arguments, directory):
     server = vectron_process.Server(arguments.binary, directory / "data", directory / "server.log")
     try:
         server.start()
-        say(
+        print_status(
             f"Started vectron serve, pid {server.pid}: REST on {server.http_url}, gRPC on "
             f"{server.grpc_address}"
         )
@@ -298,11 +302,11 @@ def run(arguments, directory):
         if code != 0:
             raise DemoFailed(f"the server exited with {code} after SIGTERM")
     except Exception:
-        say(f"\nLast lines of the server log:\n{server.log_tail()}\n")
+        print_status(f"\nLast lines of the server log:\n{server.log_tail()}\n")
         raise
     finally:
         server.close()
-    cluster = demo_cluster.run(arguments.binary, directory, data, say)
+    cluster = demo_cluster.run(arguments.binary, directory, data, print_status)
     rows += cluster.rows()
     results = [json.loads(line) for line in (directory / "results.jsonl").read_text().splitlines()]
     arguments.out.mkdir(parents=True, exist_ok=True)
@@ -312,14 +316,14 @@ def run(arguments, directory):
         encoding="utf-8",
     )
     print_table(rows)
-    say(f"\nReport with example search results: {report}")
+    print_status(f"\nReport with example search results: {report}")
     keep_data(arguments, server.data_dir)
 
 
 def main():
     arguments = parse_arguments()
     if not pathlib.Path(arguments.binary).exists():
-        say(f"demo: {arguments.binary} is missing; run `make build`")
+        print_status(f"demo: {arguments.binary} is missing; run `make build`")
         return 2
     # Exit through the `finally` blocks on SIGTERM too, so that the servers are stopped.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
@@ -328,7 +332,7 @@ def main():
         run(arguments, directory)
         return 0
     except KeyboardInterrupt:
-        say("demo: interrupted")
+        print_status("demo: interrupted")
         return 130
     except (
         DemoFailed,
@@ -340,11 +344,11 @@ def main():
         ValueError,
         subprocess.SubprocessError,
     ) as error:
-        say(f"demo: failed: {error or type(error).__name__}")
+        print_status(f"demo: failed: {error or type(error).__name__}")
         return 1
     finally:
         if arguments.keep:
-            say(f"Kept the temporary directory: {directory}")
+            print_status(f"Kept the temporary directory: {directory}")
         else:
             shutil.rmtree(directory, ignore_errors=True)
 

@@ -52,15 +52,17 @@ class Outcome:
         ]
 
 
-def run(binary, directory, data, say):
+def run(binary, directory, data, print_status):
     """Runs the failover test and returns its Outcome. Raises ClusterFailed if a check fails."""
     reader = texmex.VectorReader(data.base)
     preloaded = max(reader.count - ROWS_UNDER_LOAD, reader.count // 2)
     with (
         contextlib.closing(reader),
-        local_cluster.temporary(binary, directory / "cluster", say) as cluster,
+        local_cluster.temporary(binary, directory / "cluster", print_status) as cluster,
     ):
-        say("\nStarted a three-node cluster: " + ", ".join(node.http_url for node in cluster.nodes))
+        print_status(
+            "\nStarted a three-node cluster: " + ", ".join(node.http_url for node in cluster.nodes)
+        )
         stored = cluster.nodes[0].bench(
             "ingest",
             "--create",
@@ -79,12 +81,12 @@ def run(binary, directory, data, say):
             timeout_s=7200,
             progress=True,
         )
-        outcome = kill_under_load(cluster, reader, preloaded, stored["acked_seconds"], say)
+        outcome = kill_under_load(cluster, reader, preloaded, stored["acked_seconds"], print_status)
         cluster.down()
         return outcome
 
 
-def kill_under_load(cluster, reader, preloaded, stored_s, say):
+def kill_under_load(cluster, reader, preloaded, stored_s, print_status):
     def write(number):
         row = preloaded + number % (reader.count - preloaded)
         return (
@@ -110,7 +112,9 @@ def kill_under_load(cluster, reader, preloaded, stored_s, say):
     victim = cluster.busiest_leader()
     load = cluster_load.Load(cluster.nodes, write, search, check).start()
     time.sleep(LOAD_SECONDS)
-    say(f"Failover test: kill -9 {victim.pid}, the node that leads the most shards, under load")
+    print_status(
+        f"Failover test: kill -9 {victim.pid}, the node that leads the most shards, under load"
+    )
     killed = time.monotonic()
     victim.kill9()
     time.sleep(LOAD_SECONDS)
@@ -118,7 +122,7 @@ def kill_under_load(cluster, reader, preloaded, stored_s, say):
     if load.wrong:
         raise ClusterFailed(f"{len(load.wrong)} incorrect results: {load.wrong[0]}")
     span = (killed - 0.5, killed + LOAD_SECONDS)
-    say("Restarting the node and reading every point through it")
+    print_status("Restarting the node and reading every point through it")
     victim.start()
     points = check_points(victim, reader, preloaded, load.written)
     return Outcome(

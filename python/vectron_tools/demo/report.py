@@ -78,10 +78,10 @@ class Grader:
 
     def grade(self, query, ids):
         if self.by_label:
-            wanted = self.data.query_labels[query]
+            expected = self.data.query_labels[query]
             return [
                 (
-                    self.data.base_labels[i] == wanted,
+                    self.data.base_labels[i] == expected,
                     texmex.FASHION_LABELS[self.data.base_labels[i]],
                 )
                 for i in ids

@@ -7,8 +7,8 @@
 namespace vectron::cli {
 
 // `vectron admin compact`: compacts the collection shard by shard and prints each replica's
-// outcome. UNAVAILABLE, naming them, if any replicas may still hold deleted data;
-// COLLECTION_NOT_FOUND.
+// outcome. Errors: COLLECTION_NOT_FOUND, or UNAVAILABLE with a list of the replicas that may still
+// hold deleted data.
 Status CompactCollection(const AdminOptions& options, const std::string& collection);
 
 }  // namespace vectron::cli

@@ -100,8 +100,8 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
       }
     }
   }
-  std::erase_if(shards, [](const auto& one) {
-    return one.replicas.replicas().empty() && one.failure.empty();
+  std::erase_if(shards, [](const auto& compared) {
+    return compared.replicas.replicas().empty() && compared.failure.empty();
   });
   fmt::print("{}", options.json ? ComparisonJson(shards) : ComparisonText(shards));
   return ComparisonResult(shards);

@@ -47,9 +47,9 @@ StatusOr<OperationProgress> ProgressOf(const v1::MoveReplica& change,
                                        const v1::ClusterStatusResponse& status) {
   VECTRON_ASSIGN_OR_RETURN(const v1::GroupStatus* group, FindShard(status, change.shard_id()));
   const Replica* to = ReplicaOn(*group, change.to_node_id());
-  const bool has_arrived = to != nullptr && to->state() == v1::MEMBER_STATE_MEMBER;
+  const bool is_target_member = to != nullptr && to->state() == v1::MEMBER_STATE_MEMBER;
   OperationProgress progress;
-  if (has_arrived && ReplicaOn(*group, change.from_node_id()) == nullptr) return progress;
+  if (is_target_member && ReplicaOn(*group, change.from_node_id()) == nullptr) return progress;
   if (HasOnlyFullMembers(*group) || to == nullptr) {
     return Superseded(fmt::format(
         "the move of {} was superseded: node {} failed, or another change was requested",

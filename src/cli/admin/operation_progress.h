@@ -19,7 +19,7 @@ bool IsLongRunning(const v1::ChangeClusterRequest& change);
 
 // Computes the progress of a long-running change from a `status` fetched after it was accepted.
 // Fails if the change can no longer complete, because another request superseded it or a node
-// failed. Pure.
+// failed.
 StatusOr<OperationProgress> GetOperationProgress(const v1::ChangeClusterRequest& change,
                                                  const v1::ClusterStatusResponse& status);
 

@@ -21,7 +21,7 @@ _CHANNEL_OPTIONS = [
 
 
 def find(system):
-    """Returns a system's driver class. Only now is its client package imported."""
+    """Returns a system's driver class. Imports its client package on first use."""
     try:
         return getattr(importlib.import_module(f".{system}", __name__), f"{system.title()}Driver")
     except ModuleNotFoundError as error:
@@ -29,7 +29,7 @@ def find(system):
 
 
 def gauge_is_set(node, name):
-    """Tells whether a Prometheus gauge without labels has the value 1 on a node."""
+    """Returns whether a Prometheus gauge without labels has the value 1 on a node."""
     return f"{name} 1" in http("GET", node.http, "/metrics").decode().splitlines()
 
 
@@ -90,7 +90,7 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def is_formed(self):
-        """Tells whether enough nodes have joined to create the collection."""
+        """Returns whether enough nodes have joined to create the collection."""
 
     @abc.abstractmethod
     def create_collection(self):
@@ -113,7 +113,7 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def is_indexed(self):
-        """Tells whether all replicas have finished indexing and can be searched."""
+        """Returns whether all replicas have finished indexing and can be searched."""
 
     def optimize(self):
         """Completes background work that would disturb searches. It is not timed."""
@@ -148,14 +148,14 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def is_healthy(self):
-        """Tells whether every replica serves, so that any one process may be killed."""
+        """Returns whether every replica serves, so that any one process may be killed."""
 
     @abc.abstractmethod
     def is_control_leader(self, node):
-        """Tells whether `node` leads the consensus group that holds the metadata."""
+        """Returns whether `node` leads the consensus group that holds the metadata."""
 
     def deregister(self, node, control_nodes):
-        """Shortens the healing that follows the observation of a fault, if the system allows."""
+        """Removes a killed node from service discovery, if that speeds up its restart."""
 
     def busiest(self, nodes):
         """Returns the data node whose loss matters most."""

@@ -50,7 +50,7 @@ class QdrantDriver(Driver):
         self._call("PUT", "/points?wait=true", request, timeout_s)
 
     def is_indexed(self):
-        """Asks each node in turn. Segments below Qdrant's indexing threshold stay unindexed."""
+        """Queries each node in turn. Segments below Qdrant's indexing threshold stay unindexed."""
         return all(self._call("GET")["status"] == "green" for _ in range(self.options.replicas))
 
     def count(self):

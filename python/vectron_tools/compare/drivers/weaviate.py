@@ -112,7 +112,7 @@ class WeaviateDriver(Driver):
         ]
 
     def existing(self, ids, timeout_s):
-        # A filter finds many ids at once but asks one replica. Only GET reads from a quorum.
+        # A filter finds many ids at once but reads one replica. Only GET reads from a quorum.
         found = set()
         if len(ids) > 1:
             filters = {

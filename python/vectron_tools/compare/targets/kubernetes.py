@@ -66,7 +66,7 @@ class KubernetesDeployment(ManagedDeployment):
 
     def kill(self, node):
         self._kubectl("delete", "pod", node.name, "--grace-period=0", "--force", "--wait=false")
-        # The kubelet acts seconds later. Requests that succeed until then prove no recovery.
+        # The kubelet acts seconds later. Requests that succeed until then do not count as recovery.
         last_seen = time.monotonic()
         while accepts_connections(node.http):
             last_seen = time.monotonic()
@@ -99,7 +99,7 @@ class KubernetesDeployment(ManagedDeployment):
 
 
 def _is_ready(pod):
-    """Tells whether a long-running pod is ready. Raises CompareError if it cannot start."""
+    """Returns whether a long-running pod is ready. Raises CompareError if it cannot start."""
     metadata, status = pod["metadata"], pod["status"]
     containers = status.get("containerStatuses", [])
     for container in containers + status.get("initContainerStatuses", []):
