@@ -77,8 +77,8 @@ void DescribeNode(const NodeInfo& info, Message* out) {
   out->set_internal_address(info.addresses.internal);
   out->set_http_address(info.addresses.http);
   out->set_grpc_address(info.addresses.grpc);
-  out->set_roles_off((info.roles.placement ? 0 : 1) | (info.roles.worker ? 0 : 2) |
-                     (info.roles.gateway ? 0 : 4));
+  out->set_disabled_roles((info.roles.placement ? 0 : 1) | (info.roles.worker ? 0 : 2) |
+                          (info.roles.gateway ? 0 : 4));
   ToProto(info.labels, out->mutable_labels());
   ToProto(info.versions, out->mutable_versions());
 }
@@ -89,7 +89,8 @@ NodeInfo DescribedNode(const Message& in) {
   info.node = NodeId(in.node());
   info.store = StoreId(in.store());
   info.addresses = {in.internal_address(), in.http_address(), in.grpc_address()};
-  info.roles = {(in.roles_off() & 1) == 0, (in.roles_off() & 2) == 0, (in.roles_off() & 4) == 0};
+  info.roles = {(in.disabled_roles() & 1) == 0, (in.disabled_roles() & 2) == 0,
+                (in.disabled_roles() & 4) == 0};
   info.labels = FromProto(in.labels());
   info.versions = FromProto(in.versions());
   return info;

@@ -282,8 +282,8 @@ StatusOr<AdminPlan> PlanChange(const cluster::AddPlacementMember& change, const 
     return InvalidArgument(
         fmt::format("the placement group already has the maximum of {} members", size - 1));
   }
-  return AdminPlan{ChangePlacement{{group.group, group.conf_version, {change.node}, {}},
-                                   size <= kPlacementSizeDefault ? 0 : size},
+  return AdminPlan{ChangePlacementGroup{{group.group, group.conf_version, {change.node}, {}},
+                                        size <= kPlacementSizeDefault ? 0 : size},
                    {}};
 }
 
@@ -309,7 +309,8 @@ StatusOr<AdminPlan> PlanChange(const cluster::RemovePlacementMember& change,
                     change.node.value(), live, size));
   }
   return AdminPlan{
-      ChangePlacement{{group.group, group.conf_version, {}, {replica->info.replica}}, size}, {}};
+      ChangePlacementGroup{{group.group, group.conf_version, {}, {replica->info.replica}}, size},
+      {}};
 }
 
 }  // namespace

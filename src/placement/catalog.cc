@@ -591,7 +591,7 @@ bool Change(const ReplicaChange& change, Catalog* catalog) {
   return true;
 }
 
-StatusOr<CommandResult> Apply(const ChangePlacement& command, int64_t, Catalog* catalog) {
+StatusOr<CommandResult> Apply(const ChangePlacementGroup& command, int64_t, Catalog* catalog) {
   if (command.change.group != kPlacementGroup || command.size > kPlacementSizeMax) {
     return InvalidArgument("invalid change to the placement group");
   }

@@ -117,11 +117,11 @@ struct ReplicaChange {
 
 // An operator's change to the placement group. Unlike the scheduler's changes, it fails if it no
 // longer applies.
-struct ChangePlacement {
+struct ChangePlacementGroup {
   ReplicaChange change;
   uint32_t size = 0;  // Catalog::placement_size
 
-  bool operator==(const ChangePlacement&) const = default;
+  bool operator==(const ChangePlacementGroup&) const = default;
 };
 
 // Reports that a group has reached the membership of `conf_version`.
@@ -200,9 +200,9 @@ using cluster::SetPayloadIndex;
 struct Command {
   int64_t time_ms = 0;  // wall time at the proposer
   std::variant<InitCluster, RegisterNode, SetNodeState, CreateCollection, DropCollection,
-               SetReplicationFactor, ChangePlacement, UpdateReplicas, SetPayloadIndex, RecoverShard,
-               ChangeSettings, ChangeAliases, RaiseFences, AbortChanges, CreateApiKey, RevokeApiKey,
-               PublishCollection, RecoverPlacement>
+               SetReplicationFactor, ChangePlacementGroup, UpdateReplicas, SetPayloadIndex,
+               RecoverShard, ChangeSettings, ChangeAliases, RaiseFences, AbortChanges, CreateApiKey,
+               RevokeApiKey, PublishCollection, RecoverPlacement>
       body;
   // The fences that the shards have applied. If set, the command fails with STALE_EPOCH unless they
   // are the current fences of the collections that it affects, and success clears the pending

@@ -116,8 +116,8 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
                                      : static_cast<cluster::NodeState>(1 + random->Below(2)),
                                  random->Below(3)}};
     case 6:
-      return {time, ChangePlacement{AnyReplicaChange(catalog, random),
-                                    static_cast<uint32_t>(random->Below(9))}};
+      return {time, ChangePlacementGroup{AnyReplicaChange(catalog, random),
+                                         static_cast<uint32_t>(random->Below(9))}};
     case 7: {
       std::optional<PayloadIndex> index;
       if (random->Below(3) != 0) index = AnyIndex(random);

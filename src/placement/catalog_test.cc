@@ -490,15 +490,15 @@ TEST_F(ReplicaChangeTest, DroppedShardsLeaveTombstonesButNotOnRemovedNodes) {
 
 TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
   ReplicaChange change{kPlacementGroup, 1, {NodeId(2), NodeId(3)}, {}};
-  Must({1, ChangePlacement{change, 0}}, &catalog_);
+  Must({1, ChangePlacementGroup{change, 0}}, &catalog_);
   ASSERT_EQ(catalog_.placement.replicas.size(), 3u);
   EXPECT_EQ(catalog_.placement.conf_version, 2u);
-  EXPECT_EQ(ReasonFor({1, ChangePlacement{change, 0}}, &catalog_), Reason::kStaleEpoch);
+  EXPECT_EQ(ReasonFor({1, ChangePlacementGroup{change, 0}}, &catalog_), Reason::kStaleEpoch);
   UpdateReplicas completed;
   completed.completed = {{kPlacementGroup, 2}};
   Must({1, completed}, &catalog_);
   change = {kPlacementGroup, 2, {}, {catalog_.placement.replicas[0].replica}};
-  Must({1, ChangePlacement{change, 2}}, &catalog_);
+  Must({1, ChangePlacementGroup{change, 2}}, &catalog_);
   completed.completed = {{kPlacementGroup, 3}};
   Must({1, completed}, &catalog_);
   EXPECT_EQ(catalog_.placement.replicas.size(), 2u);
@@ -506,10 +506,10 @@ TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
   EXPECT_EQ(catalog_.tombstones.begin()->group, kPlacementGroup);
   // Replica ids are unique within a group, including the id assigned at bootstrap.
   change = {kPlacementGroup, 3, {NodeId(4)}, {}};
-  Must({1, ChangePlacement{change, 0}}, &catalog_);
+  Must({1, ChangePlacementGroup{change, 0}}, &catalog_);
   EXPECT_GT(catalog_.placement.replicas[2].replica, catalog_.placement.replicas[1].replica);
   change.group = GroupOf(shard().id);
-  EXPECT_EQ(ReasonFor({1, ChangePlacement{change, 0}}, &catalog_), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonFor({1, ChangePlacementGroup{change, 0}}, &catalog_), Reason::kInvalidArgument);
 }
 
 Command RegistrationWithVersions(uint64_t store, VersionRange versions) {

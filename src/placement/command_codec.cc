@@ -109,13 +109,13 @@ ReplicaChange FromProto(const pb::ReplicaChange& in) {
   return change;
 }
 
-void Encode(const ChangePlacement& command, pb::Command* out) {
-  ToProto(command.change, out->mutable_change_placement()->mutable_change());
-  out->mutable_change_placement()->set_size(command.size);
+void Encode(const ChangePlacementGroup& command, pb::Command* out) {
+  ToProto(command.change, out->mutable_change_placement_group()->mutable_change());
+  out->mutable_change_placement_group()->set_size(command.size);
 }
 
-StatusOr<ChangePlacement> Decode(const pb::ChangePlacement& in) {
-  return ChangePlacement{FromProto(in.change()), in.size()};
+StatusOr<ChangePlacementGroup> Decode(const pb::ChangePlacementGroup& in) {
+  return ChangePlacementGroup{FromProto(in.change()), in.size()};
 }
 
 void Encode(const UpdateReplicas& command, pb::Command* out) {
@@ -275,8 +275,8 @@ Status DecodeBody(const pb::Command& in, Command* command) {
       return DecodeInto(in.set_node_state(), command);
     case pb::Command::kSetReplicationFactor:
       return DecodeInto(in.set_replication_factor(), command);
-    case pb::Command::kChangePlacement:
-      return DecodeInto(in.change_placement(), command);
+    case pb::Command::kChangePlacementGroup:
+      return DecodeInto(in.change_placement_group(), command);
     case pb::Command::kUpdateReplicas:
       return DecodeInto(in.update_replicas(), command);
     case pb::Command::kSetPayloadIndex:

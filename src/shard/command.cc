@@ -168,15 +168,15 @@ std::string EncodeDescriptionCommand(const DescriptionPtr& description) {
 }
 
 std::string EncodeFenceCommand(const Fence& fence, const Description& description,
-                               const std::vector<VectorConfig>* wanted_vectors) {
+                               const std::vector<VectorConfig>* desired_vectors) {
   pb::ShardCommand command;
   EncodeDescription(description, command.mutable_description());
   command.mutable_fence()->set_by_name(fence.by_name);
   command.mutable_fence()->set_by_alias(fence.by_alias);
-  if (wanted_vectors != nullptr) {
-    EncodeWantedVectors(*wanted_vectors, command.mutable_wanted_vectors());
+  if (desired_vectors != nullptr) {
+    EncodeDesiredVectors(*desired_vectors, command.mutable_desired_vectors());
   }
-  const bool is_plain = wanted_vectors == nullptr && description.slots.empty();
+  const bool is_plain = desired_vectors == nullptr && description.slots.empty();
   command.set_format(is_plain ? kFenceFormat : kVectorChangeFormat);
   return command.SerializeAsString();
 }
@@ -230,9 +230,9 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   if (message->has_fence()) {
     decoded.fence = Fence{message->fence().by_name(), message->fence().by_alias()};
   }
-  if (message->has_wanted_vectors()) {
-    VECTRON_ASSIGN_OR_RETURN(decoded.wanted_vectors,
-                             DecodeWantedVectors(message->wanted_vectors()));
+  if (message->has_desired_vectors()) {
+    VECTRON_ASSIGN_OR_RETURN(decoded.desired_vectors,
+                             DecodeDesiredVectors(message->desired_vectors()));
   }
   if (message->has_description()) {
     VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(message->description()));

@@ -54,7 +54,7 @@ struct Command {
   // In older formats, points that the write skips count toward change_bytes_max.
   bool counts_skipped_points = false;
   // The collection's vectors as of `fence`.
-  std::optional<std::vector<VectorConfig>> wanted_vectors = {};
+  std::optional<std::vector<VectorConfig>> desired_vectors = {};
 };
 
 // Encodes a validated write as a log entry.
@@ -62,10 +62,10 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
 // Encodes an entry that carries only the description. It also serves as a mark for Shard::Verify.
 std::string EncodeDescriptionCommand(const DescriptionPtr& description);
 // Encodes an entry that raises the fence. It may be the first command in the log, so it carries the
-// description. If `wanted_vectors` is not null, the shard also adds and removes vectors to match,
+// description. If `desired_vectors` is not null, the shard also adds and removes vectors to match,
 // which requires feature::kVectorChanges.
 std::string EncodeFenceCommand(const Fence& fence, const Description& description,
-                               const std::vector<VectorConfig>* wanted_vectors = nullptr);
+                               const std::vector<VectorConfig>* desired_vectors = nullptr);
 
 // Returns CORRUPTION for malformed input and INCOMPATIBLE_FORMAT for an entry written by a newer
 // version.

@@ -119,13 +119,13 @@ StatusOr<Description> DecodeDescription(std::string_view bytes) {
   return DecodeDescription(message);
 }
 
-void EncodeWantedVectors(const std::vector<VectorConfig>& vectors, pb::WantedVectors* out) {
+void EncodeDesiredVectors(const std::vector<VectorConfig>& vectors, pb::DesiredVectors* out) {
   pb::ShardDescription message;
   EncodeDescription(Description{.vectors = vectors}, &message);
   *out->mutable_vectors() = message.vectors();
 }
 
-StatusOr<std::vector<VectorConfig>> DecodeWantedVectors(const pb::WantedVectors& message) {
+StatusOr<std::vector<VectorConfig>> DecodeDesiredVectors(const pb::DesiredVectors& message) {
   pb::ShardDescription whole;
   *whole.mutable_vectors() = message.vectors();
   whole.set_version(1);

@@ -12,7 +12,7 @@
 
 namespace vectron::internal {
 class ShardDescription;
-class WantedVectors;
+class DesiredVectors;
 }  // namespace vectron::internal
 
 namespace vectron::shard {
@@ -37,11 +37,11 @@ std::string EncodeDescription(const Description& description);
 StatusOr<Description> DecodeDescription(const vectron::internal::ShardDescription& message);
 StatusOr<Description> DecodeDescription(std::string_view bytes);
 
-void EncodeWantedVectors(const std::vector<VectorConfig>& vectors,
-                         vectron::internal::WantedVectors* out);
+void EncodeDesiredVectors(const std::vector<VectorConfig>& vectors,
+                          vectron::internal::DesiredVectors* out);
 // Returns CORRUPTION if the vectors are invalid.
-StatusOr<std::vector<VectorConfig>> DecodeWantedVectors(
-    const vectron::internal::WantedVectors& message);
+StatusOr<std::vector<VectorConfig>> DecodeDesiredVectors(
+    const vectron::internal::DesiredVectors& message);
 
 // Returns true for a vector of a shard that a recovered catalog does not list. The shard keeps its
 // values until the vector is added again.

@@ -70,11 +70,11 @@ DescriptionPtr DescriptionNeededBy(const Command& command, LogIndex index,
   const bool is_pristine =
       stored.fence.version() == 0 && stored.hash.point_count == 0 && current.slots.empty();
   if (is_pristine && logged != nullptr && !HasSameVectors(*logged, current)) return logged;
-  if (!command.wanted_vectors.has_value() || !command.fence.has_value() ||
+  if (!command.desired_vectors.has_value() || !command.fence.has_value() ||
       command.fence->version() <= stored.fence.version()) {
     return nullptr;
   }
-  Description next = WithVectors(current, *command.wanted_vectors, stored.fence.version(),
+  Description next = WithVectors(current, *command.desired_vectors, stored.fence.version(),
                                  command.fence->version(), index.value());
   return next == current ? nullptr : std::make_shared<const Description>(std::move(next));
 }

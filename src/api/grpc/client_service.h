@@ -16,14 +16,14 @@
 
 namespace vectron::api {
 
-// Returns the gateway, with the rights of the sender of a ClientService's call.
+// Returns the caller's session, which wraps the gateway and enforces the caller's rights.
 template <typename Call>
 auth::Session* SessionOf(Call* call) {
   return static_cast<auth::Session*>(call->context().get());
 }
 
-// The base of the gRPC services that clients call. A method that is added here runs only for an
-// authenticated sender, and its request is parsed and converted within a budget.
+// The base class of client-facing gRPC services. Each method runs only for an authenticated caller,
+// and its request is parsed and converted within a budget.
 class ClientService : public net::Service {
  protected:
   ClientService(std::string name, const GrpcServiceOptions& options)
@@ -42,7 +42,7 @@ class ClientService : public net::Service {
       call->request_memory() = gateway::MakeDecodeCharge(
           options_.decode_budget, call->DeadlineBy(*options_.clock), &call->cancelled());
       const gateway::DecodeScope scope(call->request_memory().get());
-      return call->was_compressed() ? ParseInflatedRequest(bytes, request)
+      return call->was_compressed() ? ParseDecompressedRequest(bytes, request)
                                     : ParseRequest(bytes, request);
     };
     const auto run = [method = std::move(method)](Call* call) {

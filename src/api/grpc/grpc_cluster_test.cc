@@ -30,7 +30,7 @@ TEST(GrpcClusterTest, ConvertsReplicasAndBlockedReason) {
   replica.lag = 7;
   replica.point_count = 50;
   replica.store_bytes = 4096;
-  replica.failure = "damaged";
+  replica.failure = "corrupt";
 
   v1::ClusterStatusResponse message;
   FillClusterStatus(status, &message);
@@ -43,7 +43,7 @@ TEST(GrpcClusterTest, ConvertsReplicasAndBlockedReason) {
             "collection: \"c\" shard_id: 17 hash_first: 8 hash_last: 15 "
             "epoch { version: 2 conf_version: 5 } term: 6 "
             "replicas { replica_id: 4 node_id: 3 state: MEMBER_STATE_JOINING live: true "
-            "applied_index: 100 lag: 7 point_count: 50 store_bytes: 4096 failure: \"damaged\" } "
+            "applied_index: 100 lag: 7 point_count: 50 store_bytes: 4096 failure: \"corrupt\" } "
             "replica_count: 3 blocked_reason: \"more workers\"");
 }
 

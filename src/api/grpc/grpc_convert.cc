@@ -358,8 +358,8 @@ StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& messag
   return config;
 }
 
-Status AlterSettings(const v1::ChangeCollectionRequest& request,
-                     cluster::CollectionSettings* settings) {
+Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
+                             cluster::CollectionSettings* settings) {
   if (static_cast<size_t>(std::max(request.add_vectors_size(), request.remove_vectors_size())) >
       kVectorNamesMax) {
     return InvalidArgument(
@@ -502,7 +502,7 @@ void FillFailedShards(const gateway::CollectionReport& report, v1::GetCollection
   }
 }
 
-bool IsMixed(const gateway::WriteReport& report) {
+bool HasMixedOutcomes(const gateway::WriteReport& report) {
   return (report.done.empty() ? 0 : 1) + (report.not_done.empty() ? 0 : 1) +
              (report.unknown.empty() ? 0 : 1) >
          1;

@@ -54,8 +54,8 @@ StatusOr<std::vector<SearchQuery>> ToQueries(
 StatusOr<CollectionConfig> ToCollectionConfig(const v1::CollectionConfig& config);
 StatusOr<ChangeIdSet> ToIdSetChange(const v1::ChangeIdSetRequest& request);
 // Applies the request's changes to `settings`. Returns INVALID_ARGUMENT for an unknown vector name.
-Status AlterSettings(const v1::ChangeCollectionRequest& request,
-                     cluster::CollectionSettings* settings);
+Status ApplyCollectionChange(const v1::ChangeCollectionRequest& request,
+                             cluster::CollectionSettings* settings);
 
 void FillPointId(const PointId& id, v1::PointId* out);
 void FillToken(const SessionToken& token, v1::SessionToken* out);
@@ -71,7 +71,7 @@ void FillFailedShards(const gateway::CollectionReport& report, v1::GetCollection
 v1::WriteOutcome ToWriteOutcome(const gateway::WriteReport& report,
                                 const std::vector<PointId>& ids);
 // Returns true if the write had different outcomes on different shards.
-bool IsMixed(const gateway::WriteReport& report);
+bool HasMixedOutcomes(const gateway::WriteReport& report);
 
 // Converts `status` to an error embedded in a response message.
 void FillError(const Status& status, v1::Error* out);

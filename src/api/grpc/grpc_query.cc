@@ -399,7 +399,8 @@ void FillSearchResponse(gateway::SearchReport report, v1::SearchResponse* out) {
     for (ScoredRecord& hit : hits) FillScoredRecord(std::move(hit), result->add_points());
   }
   for (const ShardId shard : report.missing_shards) out->add_missing_shards(shard.value());
-  for (const auto& one : report.explanations) FillExplanation(one, out->add_explanations());
+  for (const auto& explanation : report.explanations)
+    FillExplanation(explanation, out->add_explanations());
   FillToken(report.token, out->mutable_token());
 }
 
@@ -424,7 +425,8 @@ void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& look
     const auto found = records.find(gateway::PointIdOf(group.value));
     if (found != records.end()) FillRecord(*found->second, message->mutable_lookup());
   }
-  for (const auto& one : report.explanations) FillExplanation(one, out->add_explanations());
+  for (const auto& explanation : report.explanations)
+    FillExplanation(explanation, out->add_explanations());
   gateway::MergeSessionToken(looked_up.token, &report.token);
   FillToken(report.token, out->mutable_token());
 }

@@ -177,7 +177,7 @@ class GrpcService final : public ClientService {
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<std::vector<SearchQuery>> queries = ToQueries(call->request().queries());
     if (!queries.ok()) return FinishWithError(call, queries.status());
-    // Sparse queries may need IDF weighting. They and explained queries go through Gateway::Query.
+    // Sparse queries, which may need IDF weighting, and queries with `explain` use Gateway::Query.
     const auto is_plain = [](const SearchQuery& query) {
       return query.indices.empty() && !query.params.explain();
     };
@@ -371,7 +371,7 @@ class GrpcService final : public ClientService {
     const Deadline deadline = call->DeadlineBy(*options_.clock);
     const std::string& name = call->request().name();
     const auto alter = [call](cluster::CollectionSettings* settings) {
-      return AlterSettings(call->request(), settings);
+      return ApplyCollectionChange(call->request(), settings);
     };
     const auto find = [call, deadline, name](StatusOr<uint64_t> version) {
       if (!version.ok()) return FinishWithError(call, version.status());
@@ -553,7 +553,7 @@ class GrpcService final : public ClientService {
       call->response()->set_changed_count(report->changed_count);
       if (report->status.ok()) return call->Finish(grpc::Status::OK);
       const std::vector<PointId> ids =
-          IsMixed(*report) ? WrittenIds(call->request()) : std::vector<PointId>();
+          HasMixedOutcomes(*report) ? WrittenIds(call->request()) : std::vector<PointId>();
       if (ids.empty()) return FinishWithError(call, report->status);
       const v1::WriteOutcome outcome = ToWriteOutcome(*report, ids);
       call->Finish(net::ToGrpcStatus(report->status, &outcome));

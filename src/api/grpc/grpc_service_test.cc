@@ -698,7 +698,7 @@ TEST_F(GrpcDecodeBudgetTest, AppliesToEachStreamedMessage) {
   EXPECT_EQ(ack.error().reason(), "LIMIT_EXCEEDED");
   EXPECT_THAT(ack.error().message(), HasSubstr("memory budget"));
 
-  message.clear_collection();  // The rejected message named it.
+  message.clear_collection();  // Inherited from the rejected message.
   *message.mutable_points() = Store(0, 1).points();
   ASSERT_TRUE(stream->Write(message));
   ASSERT_TRUE(stream->Read(&ack));

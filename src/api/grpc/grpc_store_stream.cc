@@ -26,7 +26,7 @@ struct Batch {
   v1::StoreVectorsResponse response;
   size_t request_bytes = 0;
   std::shared_ptr<MemoryCharge> memory;  // Covers the decoded request.
-  Status parsed;  // An error if its budget did not allow parsing the message.
+  Status parse_status;                   // An error if parsing exceeded the decode budget.
 };
 
 // Handles a StoreVectors stream by reading, writing and acknowledging messages concurrently.
@@ -62,9 +62,9 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
       MutexLock lock(mutex_);
       batch = std::exchange(reading_, nullptr);
       if (ok) {
-        ++waiting_count_;
+        ++unacked_count_;
         batch->request_bytes = batch->request.ByteSizeLong();
-        waiting_bytes_ += batch->request_bytes;
+        unacked_bytes_ += batch->request_bytes;
         batch->response.Clear();
         batch->response.set_message_index(next_index_++);
         if (batch->request.collection().empty()) {
@@ -113,28 +113,28 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
         gateway::MakeDecodeCharge(options_.decode_budget, deadline_, &cancelled_);
     const gateway::DecodeScope scope(memory.get());
     const Status parsed =
-        was_compressed() ? ParseInflatedRequest(bytes, request) : ParseRequest(bytes, request);
+        was_compressed() ? ParseDecompressedRequest(bytes, request) : ParseRequest(bytes, request);
     if (ReasonOf(parsed) == Reason::kInvalidArgument) return false;
     if (!parsed.ok()) {
-      // Only this message is rejected, and later ones may rely on the collection that it names.
+      // Reject only this message. Keep its collection name, which later messages may inherit.
       request->Clear();
       request->set_collection(
           FindStringField(bytes, v1::StoreVectorsRequest::kCollectionFieldNumber));
     }
     MutexLock lock(mutex_);
     reading_->memory = memory;
-    reading_->parsed = parsed;
+    reading_->parse_status = parsed;
     return true;
   }
 
   static StatusOr<UpsertPoints> DecodeMessage(const Batch& batch) {
-    VECTRON_RETURN_IF_ERROR(batch.parsed);
+    VECTRON_RETURN_IF_ERROR(batch.parse_status);
     const gateway::DecodeScope scope(batch.memory.get());
     return ToUpsertPoints(batch.request);
   }
 
-  // Each message counts as a request, so a stream neither outlives its credential nor escapes the
-  // rate limits.
+  // Each message counts as a request, so credential expiry and rate limits also apply to open
+  // streams.
   void Authenticate(std::unique_ptr<Batch> batch) {
     const StatusOr<std::shared_ptr<auth::Session>> session =
         options_.access->Authenticate(RequestHeadOf(head()));
@@ -179,7 +179,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     if (!report.ok()) return FillError(report.status(), response.mutable_error());
     if (!report->status.ok()) {
       FillError(report->status, response.mutable_error());
-      if (IsMixed(*report)) {
+      if (HasMixedOutcomes(*report)) {
         *response.mutable_error()->mutable_outcome() =
             ToWriteOutcome(*report, IdsOf(batch->request.points()));
       }
@@ -190,8 +190,8 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
   void MaybeRead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     if (reading_ != nullptr || input_ended_ || broken_ || finished_) return;
-    if (waiting_count_ >= options_.stream_writes_max) return;
-    if (waiting_bytes_ >= options_.limits.request_bytes_max) return;
+    if (unacked_count_ >= options_.stream_writes_max) return;
+    if (unacked_bytes_ >= options_.limits.request_bytes_max) return;
     if (spare_.empty()) {
       reading_ = std::make_unique<Batch>();
     } else {
@@ -217,8 +217,8 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   }
 
   void Recycle(std::unique_ptr<Batch> batch) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
-    --waiting_count_;
-    waiting_bytes_ -= batch->request_bytes;
+    --unacked_count_;
+    unacked_bytes_ -= batch->request_bytes;
     // Do not retain the memory of large messages.
     constexpr size_t kSpareBytesMax = 4 << 20;
     const size_t decoded_bytes = std::exchange(batch->memory, nullptr)->bytes();
@@ -231,7 +231,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     {
       MutexLock lock(mutex_);
       const bool ended = input_ended_ || broken_;
-      if (!ended || waiting_count_ > 0 || sending_ || finished_) return;
+      if (!ended || unacked_count_ > 0 || sending_ || finished_) return;
       // Wait for a pending read, unless the call is broken.
       if (reading_ != nullptr && !broken_) return;
       finished_ = true;
@@ -254,8 +254,8 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   std::deque<std::unique_ptr<Batch>> acks_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Batch>> spare_ ABSL_GUARDED_BY(mutex_);
   uint64_t next_index_ ABSL_GUARDED_BY(mutex_) = 0;
-  size_t waiting_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Read but not yet acknowledged.
-  size_t waiting_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  size_t unacked_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Read but not yet acknowledged.
+  size_t unacked_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   bool input_ended_ ABSL_GUARDED_BY(mutex_) = false;
   bool broken_ ABSL_GUARDED_BY(mutex_) = false;
   bool sending_ ABSL_GUARDED_BY(mutex_) = false;

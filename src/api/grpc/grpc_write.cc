@@ -12,7 +12,7 @@ namespace {
 
 // Targets `op` at the request's ids, or at the points that match its filter.
 template <typename Request, typename Op>
-StatusOr<gateway::WriteRequest> ForPoints(const Request& request, Op op) {
+StatusOr<gateway::WriteRequest> WithSelection(const Request& request, Op op) {
   VECTRON_ASSIGN_OR_RETURN(op.ids, ToPointIds(request.ids()));
   if (!request.has_filter()) return gateway::WriteRequest{std::move(op)};
   if (!op.ids.empty()) return InvalidArgument("give either ids or a filter, not both");
@@ -21,12 +21,12 @@ StatusOr<gateway::WriteRequest> ForPoints(const Request& request, Op op) {
         "a write by filter cannot use a write session: it is not applied exactly once");
   }
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(request.filter()));
-  // An empty filter would mean that there is no filter.
+  // In a WriteRequest, an empty filter means "select by id", so use MatchAll instead.
   return gateway::WriteRequest{std::move(op), filter.empty() ? MatchAll() : std::move(filter)};
 }
 
 template <typename Request>
-StatusOr<gateway::WriteRequest> InBatch(const Request& request) {
+StatusOr<gateway::WriteRequest> ToBatchedWrite(const Request& request) {
   if (request.collection().empty() && !request.has_session()) return ToWrite(request);
   return InvalidArgument("an operation in a batch must not set collection or session");
 }
@@ -35,21 +35,21 @@ StatusOr<gateway::WriteRequest> ToOperation(const v1::WriteBatchRequest::Operati
   using M = v1::WriteBatchRequest::Operation;
   switch (message.operation_case()) {
     case M::kStore:
-      return InBatch(message.store());
+      return ToBatchedWrite(message.store());
     case M::kDeletePoints:
-      return InBatch(message.delete_points());
+      return ToBatchedWrite(message.delete_points());
     case M::kUpdatePointVectors:
-      return InBatch(message.update_point_vectors());
+      return ToBatchedWrite(message.update_point_vectors());
     case M::kDeletePointVectors:
-      return InBatch(message.delete_point_vectors());
+      return ToBatchedWrite(message.delete_point_vectors());
     case M::kSetPayload:
-      return InBatch(message.set_payload());
+      return ToBatchedWrite(message.set_payload());
     case M::kOverwritePayload:
-      return InBatch(message.overwrite_payload());
+      return ToBatchedWrite(message.overwrite_payload());
     case M::kDeletePayloadKeys:
-      return InBatch(message.delete_payload_keys());
+      return ToBatchedWrite(message.delete_payload_keys());
     case M::kClearPayload:
-      return InBatch(message.clear_payload());
+      return ToBatchedWrite(message.clear_payload());
     case M::OPERATION_NOT_SET:
       break;
   }
@@ -64,7 +64,7 @@ StatusOr<gateway::WriteRequest> ToWrite(const v1::StoreVectorRequest& request) {
 }
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::DeleteVectorsRequest& request) {
-  return ForPoints(request, DeletePoints());
+  return WithSelection(request, DeletePoints());
 }
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::UpdatePointVectorsRequest& request) {
@@ -76,7 +76,7 @@ StatusOr<gateway::WriteRequest> ToWrite(const v1::UpdatePointVectorsRequest& req
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::DeletePointVectorsRequest& request) {
   const auto& names = request.vector_names();
-  return ForPoints(request, DeleteVectors{.names = {names.begin(), names.end()}});
+  return WithSelection(request, DeleteVectors{.names = {names.begin(), names.end()}});
 }
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::SetPayloadRequest& request) {
@@ -86,21 +86,21 @@ StatusOr<gateway::WriteRequest> ToWrite(const v1::SetPayloadRequest& request) {
     if (!path.ok()) return Annotate(path.status(), "key");
     op.at = *std::move(path);
   }
-  return ForPoints(request, std::move(op));
+  return WithSelection(request, std::move(op));
 }
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::OverwritePayloadRequest& request) {
-  return ForPoints(request, OverwritePayload{.payload = request.payload()});
+  return WithSelection(request, OverwritePayload{.payload = request.payload()});
 }
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::DeletePayloadKeysRequest& request) {
   DeletePayloadKeys op{.keys = {request.keys().begin(), request.keys().end()}};
   VECTRON_ASSIGN_OR_RETURN(op.paths, ToPaths(request.paths(), "paths"));
-  return ForPoints(request, std::move(op));
+  return WithSelection(request, std::move(op));
 }
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::ClearPayloadRequest& request) {
-  return ForPoints(request, ClearPayload());
+  return WithSelection(request, ClearPayload());
 }
 
 StatusOr<gateway::WriteRequest> ToWrite(const v1::ChangeIdSetRequest& request) {

@@ -31,8 +31,8 @@ StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
   if (projection.include_.empty()) selected.payload_exclude = projection.exclude_;
   selected.payload = select.payload();
   selected.vectors = select.vectors();
-  // The list is searched for every vector of every record, so it must be short. More distinct names
-  // than a collection can have include an unknown one, which validation reports.
+  // The list is searched for every vector of every record, so it must be short. Truncating it is
+  // safe: with more than kVectorNamesMax distinct names, one is unknown and validation fails.
   std::vector<std::string>& names = selected.vector_names;
   for (const std::string& name : select.vector_names()) {
     if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);

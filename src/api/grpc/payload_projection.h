@@ -7,8 +7,8 @@
 
 namespace vectron::api {
 
-// A validated Select message. It says what to read, and then reduces the payloads in the report to
-// exactly the requested paths. A value type.
+// A validated Select message. select() specifies what the shards read, and Apply reduces the
+// returned payloads to exactly the requested paths. A value type.
 class PayloadProjection {
  public:
   // Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED.

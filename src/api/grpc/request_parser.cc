@@ -46,7 +46,7 @@ Status ParseRequest(std::string_view bytes, google::protobuf::Message* request) 
   });
 }
 
-Status ParseInflatedRequest(std::string_view bytes, google::protobuf::Message* request) {
+Status ParseDecompressedRequest(std::string_view bytes, google::protobuf::Message* request) {
   VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(bytes.size()));
   return ParseRequest(bytes, request);
 }

@@ -36,7 +36,7 @@ TEST(RequestParserTest, VectorsAndPayloadsAreNotCharged) {
             Reason::kInvalidArgument);
 }
 
-TEST(RequestParserTest, AMessageThatWouldExpandIsRejectedBeforeItIsParsed) {
+TEST(RequestParserTest, RejectsOversizedExpansionBeforeParsing) {
   v1::QueryPointsRequest sent;
   v1::QueryTree* const query = sent.add_queries();
   for (int i = 0; i < 20'000; ++i) query->add_prefetch();

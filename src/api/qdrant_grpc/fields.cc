@@ -40,18 +40,18 @@ Status CopyStart(const pb::StartFrom& in, std::optional<OrderValue>* out) {
   return OkStatus();
 }
 
-Status UnevenMultivector() {
+Status MultivectorDimensionError() {
   return InvalidArgument("all vectors of a multivector must have the same non-zero dimension");
 }
 
 StatusOr<NamedVector> ToMultivector(const pb::MultiDenseVector& in) {
   if (in.vectors().empty()) return InvalidArgument("a multivector has no vectors");
   NamedVector vector{.vector_count = static_cast<uint32_t>(in.vectors_size())};
-  for (const pb::DenseVector& each : in.vectors()) {
-    if (each.data().empty() || each.data_size() != in.vectors(0).data_size()) {
-      return UnevenMultivector();
+  for (const pb::DenseVector& element : in.vectors()) {
+    if (element.data().empty() || element.data_size() != in.vectors(0).data_size()) {
+      return MultivectorDimensionError();
     }
-    vector.values.insert(vector.values.end(), each.data().begin(), each.data().end());
+    vector.values.insert(vector.values.end(), element.data().begin(), element.data().end());
   }
   return vector;
 }
@@ -72,7 +72,8 @@ StatusOr<NamedVector> ToTypedVector(const Message& in, Bm25Role role) {
   if (in.has_sparse()) return ToVector(in.sparse().values(), &in.sparse().indices());
   if (in.has_multi_dense()) return ToMultivector(in.multi_dense());
   if (in.has_document()) return Embed(in.document(), role);
-  if (in.has_image() || in.has_object()) return MakeError(Reason::kUnsupported, rest::kOnlyText);
+  if (in.has_image() || in.has_object())
+    return MakeError(Reason::kUnsupported, rest::kOnlyTextEmbeddingMessage);
   return InvalidArgument("a vector is missing");
 }
 
@@ -82,7 +83,7 @@ StatusOr<PointId> ToPointId(const pb::PointId& id) {
   VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(PointId)));
   if (id.has_num()) return PointId(id.num());
   if (auto uuid = CanonicalUuid(id.uuid())) return PointId(*std::move(uuid));
-  return InvalidArgument(rest::kPointIdForms);
+  return InvalidArgument(rest::kInvalidPointIdMessage);
 }
 
 StatusOr<std::vector<PointId>> ToPointIds(const Repeated<pb::PointId>& ids) {
@@ -137,7 +138,7 @@ Status CopySelector(const pb::WithPayloadSelector& in, rest::PayloadSelector* ou
   out->mode = in.has_include() ? Mode::kInclude : Mode::kExclude;
   VECTRON_ASSIGN_OR_RETURN(
       out->paths, ToPaths(in.has_include() ? in.include().fields() : in.exclude().fields()));
-  return rest::CheckSelected(*out);
+  return rest::CheckSelectorPathCount(*out);
 }
 
 Status CopySelector(const pb::WithVectorsSelector& in, rest::VectorSelector* out) {
@@ -157,7 +158,7 @@ StatusOr<NamedVector> ToVector(const pb::Vector& vector, Bm25Role role) {
   flat.vector_count = vector.vectors_count();
   if (flat.vector_count == 0 || flat.values.empty() ||
       flat.values.size() % flat.vector_count != 0) {
-    return UnevenMultivector();
+    return MultivectorDimensionError();
   }
   return flat;
 }

@@ -168,9 +168,9 @@ Status CopyFilter(const pb::Filter& in, model::Filter* out) {
         std::pair(&in.must_not(), out->mutable_must_not()),
         std::pair(&in.should(), out->mutable_should()),
         std::pair(&in.min_should().conditions(), out->mutable_min_should())}) {
-    for (const pb::Condition& each : *from) {
+    for (const pb::Condition& element : *from) {
       VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(model::Filter)));
-      VECTRON_RETURN_IF_ERROR(CopyCondition(each, to->Add()));
+      VECTRON_RETURN_IF_ERROR(CopyCondition(element, to->Add()));
     }
   }
   return OkStatus();

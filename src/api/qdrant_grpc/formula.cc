@@ -128,10 +128,10 @@ class ExpressionCopier {
 }  // namespace
 
 Status CopyFormula(const pb::Formula& in, gateway::FormulaQuery* out) {
-  for (const auto& fallback : in.defaults()) {
-    VECTRON_ASSIGN_OR_RETURN(const std::string name, rest::CanonicalVariable(fallback.first));
+  for (const auto& default_entry : in.defaults()) {
+    VECTRON_ASSIGN_OR_RETURN(const std::string name, rest::CanonicalVariable(default_entry.first));
     JsonWriter json(&(out->defaults[name] = {}));
-    VECTRON_RETURN_IF_ERROR(WriteValue(fallback.second, &json));
+    VECTRON_RETURN_IF_ERROR(WriteValue(default_entry.second, &json));
   }
   return Annotate(ExpressionCopier().Copy(in.expression(), 1, &out->formula), "formula");
 }

@@ -44,16 +44,17 @@ Status CopyInput(const pb::VectorExample& in, VectorInput* out) {
 
 template <typename Message>
 Status AddInputs(const Repeated<Message>& in, std::vector<VectorInput>* out) {
-  for (const Message& each : in) VECTRON_RETURN_IF_ERROR(CopyInput(each, &out->emplace_back()));
+  for (const Message& element : in)
+    VECTRON_RETURN_IF_ERROR(CopyInput(element, &out->emplace_back()));
   return OkStatus();
 }
 
 template <typename Message>
 Status CopyPairs(const Repeated<Message>& in, std::vector<gateway::ContextPair>* out) {
-  for (const Message& each : in) {
+  for (const Message& element : in) {
     gateway::ContextPair& pair = out->emplace_back();
-    VECTRON_RETURN_IF_ERROR(CopyInput(each.positive(), &pair.positive));
-    VECTRON_RETURN_IF_ERROR(CopyInput(each.negative(), &pair.negative));
+    VECTRON_RETURN_IF_ERROR(CopyInput(element.positive(), &pair.positive));
+    VECTRON_RETURN_IF_ERROR(CopyInput(element.negative(), &pair.negative));
   }
   return OkStatus();
 }
@@ -162,7 +163,7 @@ Status CopyQuery(const pb::Query& in, QueryTree* tree) {
 
 // Requests ------------------------------------------------------------------------------------
 
-// `indexed_only` and `acorn` only tune another engine.
+// `indexed_only` and `acorn` only tune Qdrant's engine and are ignored.
 Status CopyParams(const pb::SearchParams& in, QueryTree* tree) {
   if (in.has_hnsw_ef()) {
     uint32_t ef = 0;
@@ -190,14 +191,14 @@ Status CopyLookup(const pb::LookupLocation& in, QueryTree* tree) {
   return OkStatus();
 }
 
-// The deprecated messages have no presence for `limit`, so it is required there.
+// In the deprecated messages, `limit` has no field presence and is required.
 template <typename Message>
 bool HasLimit(const Message& in) {
   if constexpr (requires { in.has_limit(); }) return in.has_limit();
   return true;
 }
 
-// Copies the fields that query messages have in common, as far as `Message` has them.
+// Copies the fields that query messages have in common, skipping those that `Message` lacks.
 template <typename Message>
 Status CopySettings(const Message& in, QueryTree* tree) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));

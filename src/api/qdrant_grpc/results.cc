@@ -65,7 +65,7 @@ class RecordFiller {
     if (vectors_.enabled) {
       VECTRON_RETURN_IF_ERROR(ChargeMultivectors(record));
       FillVectors(record.vectors, vectors_, out->mutable_vectors());
-      // The report's charge covers only one of the two forms.
+      // Vectors are encoded twice (see FillVector), but the report is charged for only one copy.
       if (memory_ != nullptr) {
         VECTRON_RETURN_IF_ERROR(memory_->Add(out->vectors().ByteSizeLong() / 2));
       }

@@ -8,7 +8,7 @@
 #include "gateway/query/group_lookup.h"
 
 // Converts the gateway's reports to response messages. The functions that return a Status fail if
-// this thread's budget is exhausted, or the memory of the parsed payloads exceeds the report's.
+// this thread's budget is exhausted, or the parsed payloads exceed the report's memory limit.
 
 namespace vectron::api::qdrant_grpc {
 

@@ -15,7 +15,7 @@
 
 namespace vectron::api::qdrant_grpc {
 
-// What the methods of all services share.
+// State shared by the methods of all services.
 struct Context : ServiceOptions {
   explicit Context(const ServiceOptions& options) : ServiceOptions(options) {}
 

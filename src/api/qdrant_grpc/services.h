@@ -20,7 +20,7 @@ struct ServiceOptions {
 
 // Creates the services of Qdrant's gRPC API, which behave like the REST API (docs/adr/0065). Serve
 // them like the result of MakeGrpcService. Methods for unsupported features are not registered, so
-// the server answers them with UNIMPLEMENTED.
+// the server returns UNIMPLEMENTED for them.
 std::vector<std::unique_ptr<net::Service>> MakeServices(const ServiceOptions& options);
 
 }  // namespace vectron::api::qdrant_grpc

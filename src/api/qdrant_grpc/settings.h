@@ -7,9 +7,9 @@
 #include "base/error.h"
 
 // Translates collection and payload index settings between Qdrant's messages and its REST format,
-// so that api/rest/dialect alone decides what they mean. The two formats have the same field names
-// and structure apart from a few rules, so this uses reflection, and a setting that the dialect
-// gains needs no code here. Too slow for the data path.
+// so that only api/rest/dialect interprets them. The two formats have the same field names
+// and structure apart from a few rules, so this uses reflection, and a new REST setting needs no
+// code here. Too slow for the data path.
 
 namespace vectron::api::qdrant_grpc {
 
@@ -18,7 +18,7 @@ namespace vectron::api::qdrant_grpc {
 Status WriteSettings(const google::protobuf::Message& message, JsonWriter* json);
 StatusOr<std::string> ToSettingsJson(const google::protobuf::Message& message);
 
-// Fills `out` from a JSON object. Skips the members for which the message has no fitting field.
+// Fills `out` from a JSON object. Skips the members for which the message has no matching field.
 Status FillSettings(std::string_view object, google::protobuf::Message* out);
 
 }  // namespace vectron::api::qdrant_grpc

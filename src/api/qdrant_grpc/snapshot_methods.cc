@@ -61,9 +61,9 @@ Status RunJob(AnyRpc rpc, const Start& start, OnSuccess on_success) {
   // The job may finish the call, and so release the session, before `start` returns.
   const std::shared_ptr<auth::Session> session = rpc.session()->shared_from_this();
   const StatusOr<backup::JobInfo> job =
-      start([rpc, on_success](const StatusOr<backup::JobInfo>& ended) {
-        const Status status = ended.ok() ? ended->error : ended.status();
-        status.ok() ? on_success(*ended) : rpc.Finish(status);
+      start([rpc, on_success](const StatusOr<backup::JobInfo>& finished) {
+        const Status status = finished.ok() ? finished->error : finished.status();
+        status.ok() ? on_success(*finished) : rpc.Finish(status);
       });
   session->RecordChange(backup::DescribeQueuedJob(job), job.status());
   return job.status();

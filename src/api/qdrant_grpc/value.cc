@@ -47,7 +47,7 @@ class ValueParser {
   size_t value_count() const { return value_count_; }
 
  private:
-  // A payload, or collection metadata within the levels that enclose it.
+  // The maximum depth of a payload, plus the levels that enclose collection metadata.
   static constexpr size_t kDepthMax = kPayloadDepthMax + 32;
 
   template <typename ReadItem>

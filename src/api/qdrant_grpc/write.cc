@@ -64,7 +64,7 @@ StatusOr<WriteRequest> WithSelection(Op op, const pb::PointsSelector& selector) 
   }
   if (!selector.has_filter()) return InvalidArgument("either 'points' or 'filter' is required");
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(selector.filter()));
-  // An empty filter would mean that the request has none.
+  // In a WriteRequest, an empty filter means "select by id", so use MatchAll instead.
   return WriteRequest{std::move(op), filter.empty() ? MatchAll() : std::move(filter)};
 }
 
@@ -110,7 +110,7 @@ StatusOr<WriteRequest> ToSetPayload(const Message& in) {
 template <typename Message>
 StatusOr<WriteRequest> ToOverwritePayload(const Message& in) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
-  if (in.has_key()) return MakeError(Reason::kUnsupported, rest::kNoKeyInOverwrite);
+  if (in.has_key()) return MakeError(Reason::kUnsupported, rest::kKeyInOverwriteMessage);
   OverwritePayload op;
   VECTRON_ASSIGN_OR_RETURN(op.payload, ToJsonObject(in.payload()));
   return WithSelection(std::move(op), in.points_selector());

@@ -10,7 +10,7 @@
 #include "backup/backup_service.h"
 #include "base/thread_pool.h"
 
-// What the backup routes and the snapshot routes share.
+// Helpers shared by the backup routes and the snapshot routes.
 
 namespace vectron::api::rest {
 

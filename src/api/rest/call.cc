@@ -28,7 +28,8 @@ void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
       request().body.size() > kInlineBytesMax || request().inflated_bytes_max > 0;
   if (!is_large_report && !is_large_request) return exchange_->Run(std::move(step));
   // The allocator keeps a freed report in the arena of the search thread, where the encoded
-  // response cannot reuse it. Without trimming, a burst of large responses stays resident twice.
+  // response cannot reuse it. Without trimming the heap, a burst of large responses would double
+  // the resident memory.
   constexpr size_t kTrimmedReportBytes = 16 << 20;
   if (report != nullptr && report->bytes() > kTrimmedReportBytes) {
     step = [encode = std::move(step)]() mutable {

@@ -38,7 +38,8 @@ class Call {
 
   const HttpRequest& request() const { return exchange_->request(); }
   HttpExchange& exchange() const { return *exchange_; }
-  // The gateway, with the rights of the request's sender. Not available to public routes.
+  // The caller's session, which wraps the gateway and enforces the caller's rights. Not available
+  // to public routes.
   auth::Session* session() const {
     VECTRON_CHECK(request().session != nullptr);
     return request().session.get();
@@ -58,7 +59,7 @@ class Call {
   void Send(HttpResponse response);
   // Adds a header to the response, whether it is a success or an error.
   void AddHeader(std::string name, std::string value);
-  // Keeps the decoded request charged for as long as the call lives.
+  // Holds the memory charge of the decoded request until the call is destroyed.
   void KeepCharged(std::shared_ptr<MemoryCharge> memory) { decoded_ = std::move(memory); }
 
  private:

@@ -32,7 +32,7 @@ std::optional<uint64_t> ParseUint(std::string_view text) {
   return value;
 }
 
-Status WrongValue(std::string_view name, std::string_view value, std::string_view accepted) {
+Status InvalidParamError(std::string_view name, std::string_view value, std::string_view accepted) {
   return InvalidArgument(
       fmt::format("parameter '{}' is '{}', it must be {}", name, value.substr(0, 64), accepted));
 }
@@ -40,7 +40,7 @@ Status WrongValue(std::string_view name, std::string_view value, std::string_vie
 StatusOr<bool> ParseBool(std::string_view name, std::string_view value) {
   if (value == "true") return true;
   if (value == "false") return false;
-  return WrongValue(name, value, "true or false");
+  return InvalidParamError(name, value, "true or false");
 }
 
 StatusOr<Consistency> ParseConsistency(std::string_view value) {
@@ -53,8 +53,8 @@ StatusOr<Consistency> ParseConsistency(std::string_view value) {
   }
   if (value == "session") return Consistency::kSession;
   if (value == "eventual") return Consistency::kEventual;
-  return WrongValue("consistency", value,
-                    "linearizable, session, eventual, majority, quorum, all or a number");
+  return InvalidParamError("consistency", value,
+                           "linearizable, session, eventual, majority, quorum, all or a number");
 }
 
 Status Apply(QueryParam param, const std::string& name, const std::string& value,
@@ -69,7 +69,7 @@ Status Apply(QueryParam param, const std::string& name, const std::string& value
                          {{std::string(kInvalidFieldDetail), name}});
       }
       if (!seconds.has_value()) {
-        return WrongValue(name, value, "a number of seconds, at least 1");
+        return InvalidParamError(name, value, "a number of seconds, at least 1");
       }
       SetTimeout(*seconds, received_at, options);
       return OkStatus();
@@ -89,7 +89,7 @@ Status Apply(QueryParam param, const std::string& name, const std::string& value
     case QueryParam::kOrdering:
       // Ignored: writes to a point are always totally ordered.
       if (value == "weak" || value == "medium" || value == "strong") return OkStatus();
-      return WrongValue(name, value, "weak, medium or strong");
+      return InvalidParamError(name, value, "weak, medium or strong");
   }
   return OkStatus();
 }

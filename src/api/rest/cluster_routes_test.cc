@@ -130,7 +130,7 @@ TEST_F(ClusterRoutesTest, StatusReportsNodesLeadersAndLag) {
       R"("failure":"corrupt"}]}]})");
 }
 
-// tests/console drains and moves on a real cluster.
+// tests/console covers successful drains and moves on a real cluster.
 TEST_F(ClusterRoutesTest, DrainAndMoveRejectInvalidRequests) {
   for (const char* id : {"x", "-1", "1x", "18446744073709551616"}) {
     EXPECT_THAT(Error("PUT", fmt::format("/cluster/nodes/{}/drain", id)),

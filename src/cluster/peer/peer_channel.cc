@@ -40,7 +40,7 @@ void PeerChannel::Call(const PeerCallOptions& options, std::string request,
   forward.method = kForwardMethod;
   channels_.Call(route->relay.get(), forward,
                  ForwardRequest{node_, route->store, std::string(options.method),
-                                std::move(request), options.is_change},
+                                std::move(request), options.is_mutation},
                  Unwrapping(std::move(done)));
 }
 

@@ -32,7 +32,7 @@ Status ToStatus(const net::CallEnd& end, const PeerCallOptions& options) {
   Status status = net::FromGrpcStatus(end.status);
   if (status.ok() || ReasonOf(status) != Reason::kNone) return status;
   const std::string& cause = end.status.error_message();
-  if (options.is_change) {
+  if (options.is_mutation) {
     return end.maybe_served ? UnknownOutcome(cause) : MakeError(Reason::kUnavailable, cause);
   }
   switch (end.status.error_code()) {
@@ -137,7 +137,7 @@ void PeerChannels::CallBytes(net::ClientChannel* channel, const PeerCallOptions&
 
 Status PeerChannels::DecodeFailure(const Status& cause, const PeerCallOptions& options) {
   const std::string_view message(cause.message().data(), cause.message().size());
-  if (options.is_change) return UnknownOutcome(message);
+  if (options.is_mutation) return UnknownOutcome(message);
   return Internal(fmt::format("cannot decode the response from another node: {}", message));
 }
 

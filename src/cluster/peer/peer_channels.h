@@ -30,7 +30,7 @@ struct PeerCallOptions {
   const std::atomic<bool>* cancelled = nullptr;  // See ReadOptions::cancelled.
   // True if the call modifies state. A transport failure then yields OUTCOME_UNKNOWN if the server
   // may have processed the call.
-  bool is_change = false;
+  bool is_mutation = false;
 };
 
 // The client for this node's calls to other nodes. Owns the client event loops and one channel per

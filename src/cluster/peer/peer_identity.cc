@@ -11,32 +11,32 @@
 
 namespace vectron::cluster {
 
-struct IdentityService::Introduction {
+struct IdentityService::HandshakeMessage {
   PeerIdentity sender;
   std::string ip;  // The client's IP address. Empty in a response.
   net::Resolver::HostIps known_hosts;
 };
 
-VECTRON_DECLARE_PROTO(IdentityService::Introduction, peer::Introduction);
+VECTRON_DECLARE_PROTO(IdentityService::HandshakeMessage, peer::HandshakeMessage);
 
-void ToProto(const IdentityService::Introduction& value, peer::Introduction* out) {
+void ToProto(const IdentityService::HandshakeMessage& value, peer::HandshakeMessage* out) {
   out->set_cluster_id(value.sender.cluster_id);
   out->set_store(value.sender.store.value());
   out->set_address(value.sender.address);
   catalog_proto::ToProto(value.sender.versions, out->mutable_versions());
   out->set_ip(value.ip);
   for (const auto& [name, ip] : value.known_hosts) {
-    peer::Introduction::Host* host = out->add_known_hosts();
+    peer::HandshakeMessage::Host* host = out->add_known_hosts();
     host->set_name(name);
     host->set_ip(ip);
   }
 }
 
-Status FromProto(const peer::Introduction& message, IdentityService::Introduction* out) {
+Status FromProto(const peer::HandshakeMessage& message, IdentityService::HandshakeMessage* out) {
   out->sender = {message.cluster_id(), StoreId(message.store()), message.address(),
                  catalog_proto::FromProto(message.versions())};
   out->ip = message.ip();
-  for (const peer::Introduction::Host& host : message.known_hosts()) {
+  for (const peer::HandshakeMessage::Host& host : message.known_hosts()) {
     out->known_hosts.emplace_back(host.name(), host.ip());
   }
   return OkStatus();
@@ -103,10 +103,11 @@ class IdentityService::Handshake final : public net::ClientHandshake {
 IdentityService::IdentityService(std::shared_ptr<net::Resolver> resolver,
                                  std::shared_ptr<net::TlsContext> tls)
     : ValueService("vectron.peer.Identity"), resolver_(std::move(resolver)), tls_(std::move(tls)) {
-  AddCall<Introduction, Introduction>("Introduce", [this](auto* call, const Introduction& peer) {
-    LearnFrom(peer, peer.ip);
-    call->Finish(Introduction{Self(), "", resolver_->Observed()});
-  });
+  AddCall<HandshakeMessage, HandshakeMessage>(
+      "Introduce", [this](auto* call, const HandshakeMessage& peer) {
+        LearnFrom(peer, peer.ip);
+        call->Finish(HandshakeMessage{Self(), "", resolver_->Observed()});
+      });
 }
 
 void IdentityService::SetSelf(PeerIdentity self) {
@@ -120,7 +121,7 @@ PeerIdentity IdentityService::Self() const {
 }
 
 std::string IdentityService::EncodeIntroduction(const std::string& local_ip) {
-  const Introduction introduction{Self(), local_ip, resolver_->Observed()};
+  const HandshakeMessage introduction{Self(), local_ip, resolver_->Observed()};
   // Record this node's own IP address, so that later responses pass it to peers that can reach this
   // node only through a relay.
   LearnFrom({.sender = introduction.sender}, local_ip);
@@ -129,12 +130,12 @@ std::string IdentityService::EncodeIntroduction(const std::string& local_ip) {
 
 StatusOr<PeerIdentity> IdentityService::ReadIntroduction(std::string_view response,
                                                          const std::string& ip) {
-  VECTRON_ASSIGN_OR_RETURN(const Introduction peer, Decode<Introduction>(response));
+  VECTRON_ASSIGN_OR_RETURN(const HandshakeMessage peer, Decode<HandshakeMessage>(response));
   LearnFrom(peer, ip);
   return peer.sender;
 }
 
-void IdentityService::LearnFrom(const Introduction& peer, const std::string& ip) {
+void IdentityService::LearnFrom(const HandshakeMessage& peer, const std::string& ip) {
   if (AreInDifferentClusters(peer.sender, Self())) return;
   const StatusOr<net::HostPort> address = net::ParseHostPort(peer.sender.address);
   if (address.ok()) resolver_->Learn(address->host, ip, net::Resolver::Source::kObserved);

@@ -36,7 +36,7 @@ class IdentityService final : public ValueService,
                               public std::enable_shared_from_this<IdentityService> {
  public:
   static constexpr std::string_view kMethod = "/vectron.peer.Identity/Introduce";
-  struct Introduction;
+  struct HandshakeMessage;
 
   // All channels use `tls`. Null means plaintext.
   explicit IdentityService(
@@ -61,7 +61,7 @@ class IdentityService final : public ValueService,
  private:
   class Handshake;
 
-  void LearnFrom(const Introduction& peer, const std::string& ip);
+  void LearnFrom(const HandshakeMessage& peer, const std::string& ip);
 
   const std::shared_ptr<net::Resolver> resolver_;
   const std::shared_ptr<net::TlsContext> tls_;

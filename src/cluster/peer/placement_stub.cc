@@ -15,7 +15,7 @@ template <typename Request, typename Response>
 void PlacementStub::Call(std::string_view method, Kind kind, Deadline deadline,
                          const Request& request, Callback<Response> done) {
   const PeerCallOptions options{
-      .method = method, .deadline = deadline, .is_change = kind == Kind::kChange};
+      .method = method, .deadline = deadline, .is_mutation = kind == Kind::kChange};
   send_(options, Encode(request), PeerChannels::Decoding(options, std::move(done)));
 }
 

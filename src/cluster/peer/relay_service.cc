@@ -10,12 +10,12 @@ void ToProto(const ForwardRequest& value, peer::ForwardRequest* out) {
   out->set_store(value.store.value());
   out->set_method(value.method);
   out->set_request(value.request);
-  out->set_is_change(value.is_change);
+  out->set_is_mutation(value.is_mutation);
 }
 
 Status FromProto(const peer::ForwardRequest& message, ForwardRequest* out) {
   *out = {NodeId(message.node()), StoreId(message.store()), message.method(), message.request(),
-          message.is_change()};
+          message.is_mutation()};
   return OkStatus();
 }
 
@@ -48,7 +48,7 @@ void RelayService::Forward(ValueCall<ForwardRequest, ForwardResponse>* call,
   // The outgoing call refers to its method name until it ends.
   const auto method = std::make_shared<const std::string>(std::move(request.method));
   channels_.CallBytes(channel->get(),
-                      {*method, call->deadline(), &call->cancelled(), request.is_change},
+                      {*method, call->deadline(), &call->cancelled(), request.is_mutation},
                       std::move(request.request), [call, method](StatusOr<std::string> response) {
                         if (!response.ok()) return call->Finish(response.status());
                         call->Finish(ForwardResponse{*std::move(response)});

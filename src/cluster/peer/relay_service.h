@@ -19,7 +19,7 @@ struct ForwardRequest {
   StoreId store;  // Needed because node ids are not unique across clusters.
   std::string method;
   std::string request;  // Serialized.
-  bool is_change = false;
+  bool is_mutation = false;
 };
 
 struct ForwardResponse {

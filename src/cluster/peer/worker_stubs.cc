@@ -13,8 +13,9 @@ class WorkerStubs::Stub final : public WorkerApi {
       : channel_(std::make_shared<PeerChannel>(&stubs->channels_, &stubs->directory_, node)) {}
 
   void Write(WriteRequest request, Callback<WriteResult> done) override {
-    Call({.method = "/vectron.peer.Worker/Write", .deadline = request.deadline, .is_change = true},
-         request, std::move(done));
+    Call(
+        {.method = "/vectron.peer.Worker/Write", .deadline = request.deadline, .is_mutation = true},
+        request, std::move(done));
   }
   void Search(SearchRequest request, Callback<SearchResponse> done) override {
     Read("/vectron.peer.Worker/Search", request, std::move(done));
@@ -32,7 +33,7 @@ class WorkerStubs::Stub final : public WorkerApi {
     Read("/vectron.peer.Worker/Aggregate", request, std::move(done));
   }
   void Mark(MarkRequest request, Callback<MarkResult> done) override {
-    Call({.method = "/vectron.peer.Worker/Mark", .deadline = request.deadline, .is_change = true},
+    Call({.method = "/vectron.peer.Worker/Mark", .deadline = request.deadline, .is_mutation = true},
          request, std::move(done));
   }
   void Compact(CompactRequest request, Callback<CompactResult> done) override {

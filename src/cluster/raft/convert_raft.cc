@@ -36,9 +36,9 @@ Status FromProto(const peer::StreamHello& in, StreamHello* out) {
   return OkStatus();
 }
 
-void ToProto(const StreamWelcome&, peer::StreamWelcome*) {}
+void ToProto(const StreamHelloAck&, peer::StreamHelloAck*) {}
 
-Status FromProto(const peer::StreamWelcome&, StreamWelcome*) { return OkStatus(); }
+Status FromProto(const peer::StreamHelloAck&, StreamHelloAck*) { return OkStatus(); }
 
 void ToProto(const MessageFrame& frame, peer::MessageFrame* out) {
   for (const consensus::GroupMessage& message : frame.messages) {

@@ -40,7 +40,7 @@ class IncomingMessages final : public IncomingCall {
     VECTRON_RETURN_IF_ERROR(transport->Admit(shared_from_this(), hello));
     from_ = hello.from.node.value();
     reader_.emplace(transport->message_bytes_max());
-    Respond(Encode(StreamWelcome()));
+    Respond(Encode(StreamHelloAck()));
     return OkStatus();
   }
   Status Take(RaftTransport* transport, std::string_view message) {

@@ -39,7 +39,7 @@ class PeerLink::Stream final : public net::ClientCall {
     *message = Encode(frame);
     return Next::kMessage;
   }
-  void OnMessage(std::string /*message*/) override { link_->OnWelcome(); }
+  void OnMessage(std::string /*message*/) override { link_->OnHelloAck(); }
   void OnEnd(net::CallEnd end) override { link_->OnEnd(end); }
 
   const std::shared_ptr<PeerLink> link_;
@@ -139,7 +139,7 @@ StatusOr<std::shared_ptr<net::ClientChannel>> PeerLink::ChannelTo(const NodeInfo
   return channel_;
 }
 
-void PeerLink::OnWelcome() {
+void PeerLink::OnHelloAck() {
   is_accepted_ = true;
   accepted_at_ = SystemClock().Now();
   environment_.delivery->OnStream(node_);

@@ -65,7 +65,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   // Loop thread only.
   void Dial();
   void DialAfter(Duration delay);
-  void OnWelcome();
+  void OnHelloAck();
   void OnEnd(const net::CallEnd& end);
   StatusOr<std::shared_ptr<net::ClientChannel>> ChannelTo(const NodeInfo& peer);
 

@@ -31,7 +31,7 @@ struct StreamHello {
 };
 
 // The response to an accepted StreamHello.
-struct StreamWelcome {};
+struct StreamHelloAck {};
 
 // A batch of Raft messages. A message that is too large for one frame is split into fragments, at
 // most one per frame, so that urgent messages can be interleaved with them.

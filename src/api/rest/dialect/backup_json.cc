@@ -104,7 +104,7 @@ StatusOr<RecoverSnapshot> ParseRecoverSnapshot(std::string_view body) {
     if (key == "location") return json->ReadString(&recover.location);
     if (key == "checksum") return ReadBackupString(json, &recover.checksum);
     if (key == "priority") return ReadBackupString(json, &priority);
-    if (key == "api_key") return SkipIgnoredValue(json);  // For a download, which never happens.
+    if (key == "api_key") return SkipIgnoredValue(json);  // Unused: URLs are never fetched.
     return json->UnknownField(key);
   }));
   if (recover.location.empty()) return InvalidArgument("'location' is missing");

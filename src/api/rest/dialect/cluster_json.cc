@@ -167,8 +167,8 @@ StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& s
   return out;
 }
 
-// The status lists collections by name. Any other name is resolved only then, because that needs a
-// quorum, and this request must work without one.
+// Looks `name` up in the status first, and resolves it as an alias only if that fails. Resolving
+// needs a quorum, and this request must work without one.
 void ReadCollectionClusterInfo(gateway::Gateway* gateway, std::string name, Deadline deadline,
                                Callback<std::string> done) {
   auto write = [gateway, name = std::move(name), deadline,

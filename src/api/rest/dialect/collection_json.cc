@@ -49,7 +49,7 @@ Status ReadDatatype(JsonReader* json, Datatype* datatype) {
   if (json->TryNull()) return OkStatus();
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-  // A lossy storage format of Qdrant's. It is kept as a tuning hint, and the values as float32.
+  // A lossy Qdrant storage format. It is only recorded as a tuning hint; values stay float32.
   if (name == "turbo4") return OkStatus();
   const auto* found = std::find(std::begin(kDatatypeNames), std::end(kDatatypeNames), name);
   if (found == std::end(kDatatypeNames)) {
@@ -121,7 +121,7 @@ bool IsSetting(JsonReader* json, std::string_view name) {
 // {"size":..., "distance":...} or {NAME:{"size":..., "distance":...}, ...}.
 Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
   if (json->TryNull()) return OkStatus();
-  vectors->reserve(kVectorNamesMax);  // `unnamed` holds a pointer into `vectors`.
+  vectors->reserve(kVectorNamesMax);  // `unnamed` keeps a pointer into `vectors`.
   std::optional<VectorFields> unnamed;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view name) -> Status {
     if (vectors->empty() && IsSetting(json, name)) unnamed.emplace(&vectors->emplace_back());
@@ -237,7 +237,7 @@ void WriteQuantization(Quantization quantization, JsonWriter* json) {
     json->Null();
     return;
   }
-  // The request that chose the width usually replaces this, as a tuning hint.
+  // The stored tuning hint, which matches the client's original setting, usually overrides this.
   if (quantization == Quantization::kRabitq4) {
     json->Raw(R"({"product":{"compression":"x8"}})");
     return;
@@ -309,7 +309,7 @@ VectorConfig CommonSettings(const CollectionConfig& config) {
   choose([](auto& vector) -> auto& { return vector.hnsw.ef_construction; });
   choose([](auto& vector) -> auto& { return vector.hnsw.ef_search; });
   choose([](auto& vector) -> auto& { return vector.quantization; });
-  // A vector's null means "as the collection", so only the collection can show "no quantization".
+  // A per-vector null means "inherit", so "no quantization" can be shown only for the collection.
   for (const VectorConfig& vector : config.vectors) {
     if (!vector.is_sparse() && vector.quantization == Quantization::kNone) {
       common.quantization = Quantization::kNone;
@@ -371,7 +371,8 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
   // Older clients reject a null wal_config.
   json->Key("wal_config").Raw(R"({"wal_capacity_mb":1,"wal_segments_ahead":0})");
   WriteQuantization(common.quantization, json);
-  // Clients accept only null above, which a new collection would take for the default.
+  // Clients require a null quantization_config here, but in a create request null selects the
+  // default. The extra member lets this config be reused to create a collection.
   if (common.quantization == Quantization::kNone) json->Key("quantization").Value("Disabled");
   const cluster::CollectionAttributes& attributes = report.info.attributes;
   if (!attributes.strict_mode.empty()) json->Key("strict_mode_config").Raw(attributes.strict_mode);
@@ -379,15 +380,16 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
   json->End('}');
 }
 
-// Hides the quantization that a request sent if it does not describe the codes in use. A later
-// request may have changed them, and earlier releases used 8-bit codes for every kind.
+// Hides a stored quantization hint that does not match the actual quantization. A later request may
+// have changed it, and earlier releases used 8-bit codes for every kind.
 void HideStaleQuantization(const CollectionConfig& config, TuningHints* hints) {
   const auto hide_unless = [hints](const std::string& path, Quantization actual) {
     JsonReader json(hints->Get(path));
-    IndexSettings sent;
-    const bool holds = ReadQuantization(&json, &sent).ok() && sent.quantization == actual;
-    if (!holds) hints->Hide(path);
-    return holds;
+    IndexSettings requested;
+    const bool matches =
+        ReadQuantization(&json, &requested).ok() && requested.quantization == actual;
+    if (!matches) hints->Hide(path);
+    return matches;
   };
   const Quantization common = CommonSettings(config).quantization;
   for (const VectorConfig& vector : config.vectors) {

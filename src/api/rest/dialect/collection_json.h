@@ -18,8 +18,8 @@ namespace vectron::api::rest {
 StatusOr<cluster::CollectionSettings> ParseCreateCollection(std::string name,
                                                             std::string_view body);
 
-// Parses the body of PUT /collections/{name}/vectors/{vector_name}. Index settings that it omits
-// are those of most vectors in `collection`.
+// Parses the body of PUT /collections/{name}/vectors/{vector_name}. Omitted index settings default
+// to the most common values among the vectors of `collection`.
 StatusOr<VectorConfig> ParseCreateVector(std::string name, std::string_view body,
                                          const CollectionConfig& collection);
 

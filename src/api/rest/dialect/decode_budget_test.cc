@@ -9,8 +9,8 @@
 namespace vectron::api::rest {
 namespace {
 
-// The budget notices a deadline or a cancellation at the same points as the end of its work.
-TEST(DecodeBudgetTest, ALargeBodyIsAbandonedEarly) {
+// Deadlines and cancellation are checked at the same points as the work limit, so this covers them.
+TEST(DecodeBudgetTest, StopsParsingLargeBodyEarly) {
   std::string numbers = "0";
   for (int i = 0; i < 200'000; ++i) numbers += ",0";
   const std::string text(2 << 20, ' ');

@@ -72,7 +72,7 @@ StatusOr<PointId> PointIdFromText(std::string_view text) {
   uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error == std::errc() && end == text.data() + text.size()) return PointId(number);
-  return InvalidArgument(fmt::format("'{}': {}", text.substr(0, 64), kPointIdForms));
+  return InvalidArgument(fmt::format("'{}': {}", text.substr(0, 64), kInvalidPointIdMessage));
 }
 
 Status ReadPointId(JsonReader* json, PointId* id) {
@@ -81,7 +81,7 @@ Status ReadPointId(JsonReader* json, PointId* id) {
     case JsonReader::Kind::kNumber: {
       uint64_t number = 0;
       const Status status = json->ReadUint(&number);
-      if (!status.ok()) return Annotate(status, kPointIdForms);
+      if (!status.ok()) return Annotate(status, kInvalidPointIdMessage);
       *id = PointId(number);
       return OkStatus();
     }
@@ -89,12 +89,12 @@ Status ReadPointId(JsonReader* json, PointId* id) {
       std::string text;
       VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
       auto uuid = CanonicalUuid(text);
-      if (!uuid.has_value()) return json->Error(kPointIdForms);
+      if (!uuid.has_value()) return json->Error(kInvalidPointIdMessage);
       *id = PointId(*std::move(uuid));
       return OkStatus();
     }
     default:
-      return json->Error(kPointIdForms);
+      return json->Error(kInvalidPointIdMessage);
   }
 }
 
@@ -145,7 +145,7 @@ Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector) {
   if (json->Peek() == JsonReader::Kind::kArray) {
     selector->mode = Mode::kInclude;
     VECTRON_RETURN_IF_ERROR(ReadPayloadPaths(json, &selector->paths));
-    return CheckSelected(*selector);
+    return CheckSelectorPathCount(*selector);
   }
   if (json->Peek() != JsonReader::Kind::kObject) {
     return json->Error("expected true, false, an array of paths, 'include' or 'exclude'");
@@ -158,7 +158,7 @@ Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector) {
     return ReadPayloadPaths(json, &selector->paths);
   }));
   return selector->mode == Mode::kNone ? json->Error("expected 'include' or 'exclude'")
-                                       : CheckSelected(*selector);
+                                       : CheckSelectorPathCount(*selector);
 }
 
 Status ReadVectorSelector(JsonReader* json, VectorSelector* selector) {
@@ -188,7 +188,7 @@ bool VectorSelector::Includes(const std::string& name) const {
   return names.empty() || std::find(names.begin(), names.end(), name) != names.end();
 }
 
-Status CheckSelected(const PayloadSelector& selector) {
+Status CheckSelectorPathCount(const PayloadSelector& selector) {
   if (selector.paths.size() <= kSelectedPathsMax) return OkStatus();
   return MakeError(Reason::kLimitExceeded, fmt::format("with_payload has {} paths, the limit is {}",
                                                        selector.paths.size(), kSelectedPathsMax));

@@ -19,7 +19,7 @@
 
 namespace vectron::api::rest {
 
-inline constexpr std::string_view kPointIdForms =
+inline constexpr std::string_view kInvalidPointIdMessage =
     "a point id is an unsigned 64-bit integer or a UUID";
 
 // Parse a point id in Qdrant's format: an unsigned 64-bit integer, or a UUID in any common form
@@ -62,7 +62,7 @@ Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector);
 Status ReadVectorSelector(JsonReader* json, VectorSelector* selector);
 Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors);
 // Returns LIMIT_EXCEEDED if `selector` has too many paths.
-Status CheckSelected(const PayloadSelector& selector);
+Status CheckSelectorPathCount(const PayloadSelector& selector);
 // Applies `selector` to `payload`, which is "" if the point has none.
 StatusOr<std::string> SelectPayload(const std::string& payload, const PayloadSelector& selector);
 
@@ -83,7 +83,7 @@ Status SkipIgnoredValue(JsonReader* json);
 // Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.
 Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value);
 
-// Parses a whole request body with `read`(reader). Stops early if the request is abandoned.
+// Parses a whole request body with `read`(reader). Stops early on cancellation or timeout.
 template <typename Read>
 Status ReadJson(std::string_view body, Read read) {
   return gateway::RunDecoder([&]() -> Status {

@@ -37,7 +37,8 @@ inline bool IsOneOf(std::string_view key, std::initializer_list<std::string_view
 // Vectron's limits are clamped.
 Status ReadHnswConfig(JsonReader* json, IndexSettings* index);
 // Reads {"scalar":{"type":"int8"}}, or "Disabled", which selects 32-bit floats and which Qdrant
-// accepts in updates. Null keeps the default. Qdrant's other kinds select the nearest width.
+// accepts in updates. Null keeps the default. Qdrant's other quantization kinds map to the nearest
+// number of bits per dimension.
 Status ReadQuantization(JsonReader* json, IndexSettings* index);
 // Reads {"modifier":"idf"}. Leaves `idf_weighting` unchanged if there is no modifier.
 Status ReadSparseVector(JsonReader* json, std::optional<bool>* idf_weighting);

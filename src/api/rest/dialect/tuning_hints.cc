@@ -40,7 +40,7 @@ std::optional<uint64_t> RawUint(std::string_view json) {
   return number;
 }
 
-// The hints of each group of settings. Other members are real settings, or are not stored.
+// The hints of each group of settings. Other members are effective settings, or are not stored.
 struct HintGroup {
   std::string_view name;
   std::vector<std::string_view> hints;
@@ -60,10 +60,10 @@ const HintGroup kHintGroups[] = {
     {"index", {"full_scan_threshold", "on_disk", "memory", "datatype"}},
 };
 
-// A name has the same type wherever it occurs.
+// A hint name has the same type in every group.
 Status CheckHintType(std::string_view name, std::string_view value) {
-  const auto expect = [&](bool holds, std::string_view type) {
-    return holds ? OkStatus() : InvalidArgument(fmt::format("{}: expected {}", name, type));
+  const auto expect = [&](bool is_valid, std::string_view type) {
+    return is_valid ? OkStatus() : InvalidArgument(fmt::format("{}: expected {}", name, type));
   };
   if (IsOneOf(name, {"on_disk", "on_disk_payload", "always_ram", "inline_storage",
                      "prevent_unoptimized"})) {
@@ -94,7 +94,7 @@ bool IsReportedWithoutHint(std::string_view name, std::string_view value) {
   return name == "max_optimization_threads" && value == R"("auto")";
 }
 
-// Whether a vector's real settings cannot tell this value from an absent one.
+// Whether VectorConfig stores this value as its default, so that only a hint can preserve it.
 bool IsStoredAsDefault(std::string_view name, std::string_view value) {
   return (name == "on_disk" && value == "false") || (name == "datatype" && value == R"("turbo4")");
 }

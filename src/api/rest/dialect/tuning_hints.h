@@ -26,7 +26,7 @@ class TuningHints {
  public:
   explicit TuningHints(std::string_view stored);
 
-  // Hides a hint that contradicts a real setting.
+  // Hides a hint that contradicts an effective setting.
   void Hide(const std::string& path) { values_.erase(path); }
   // Returns the JSON text of a hint, or "null".
   std::string_view Get(const std::string& path) const;

@@ -65,7 +65,7 @@ bool VectorObject::TryRead(JsonReader* json, std::string_view key, Status* statu
     *status = json->ReadRaw(&raw);
     options_ = raw;
   } else if (key == "image" || key == "object") {
-    *status = json->Unsupported(kOnlyText);
+    *status = json->Unsupported(kOnlyTextEmbeddingMessage);
   } else {
     return false;
   }

@@ -17,7 +17,7 @@
 
 namespace vectron::api::rest {
 
-inline constexpr std::string_view kOnlyText =
+inline constexpr std::string_view kOnlyTextEmbeddingMessage =
     "only text can be embedded by the server; send the vector instead";
 
 // Sorts the components of a sparse vector. Both lists must have the same length.

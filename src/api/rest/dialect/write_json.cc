@@ -166,7 +166,7 @@ class PointSelection {
       if (key == "filter") {
         has_filter_ = !json_->TryNull();
         if (has_filter_) VECTRON_RETURN_IF_ERROR(ReadFilter(json_, &filter));
-        // An empty filter would mean that the request has none.
+        // In a WriteRequest, an empty filter means "select by id", so use MatchAll instead.
         if (has_filter_ && filter.empty()) filter = MatchAll();
         return OkStatus();
       }
@@ -300,7 +300,7 @@ StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json) {
 StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json) {
   VECTRON_ASSIGN_OR_RETURN(gateway::WriteRequest request, ReadSetPayload(json));
   auto& set = std::get<SetPayload>(request.op);
-  if (!set.at.steps.empty()) return json->Unsupported(kNoKeyInOverwrite);
+  if (!set.at.steps.empty()) return json->Unsupported(kKeyInOverwriteMessage);
   OverwritePayload op{std::move(set.ids), std::move(set.payload)};
   return gateway::WriteRequest{std::move(op), std::move(request.filter)};
 }

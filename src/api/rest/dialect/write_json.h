@@ -15,7 +15,7 @@
 
 namespace vectron::api::rest {
 
-inline constexpr std::string_view kNoKeyInOverwrite =
+inline constexpr std::string_view kKeyInOverwriteMessage =
     "'key' is not supported when overwriting payloads: the whole payload is replaced";
 
 // Moves the paths that have one step to `keys`.

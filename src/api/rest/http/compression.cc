@@ -17,7 +17,7 @@ bool AcceptsGzip(std::string_view accept_encoding) {
   for (const absl::string_view item : absl::StrSplit(header, ',')) {
     const std::pair<absl::string_view, absl::string_view> parts = absl::StrSplit(item, ';');
     if (!absl::EqualsIgnoreCase(absl::StripAsciiWhitespace(parts.first), "gzip")) continue;
-    // A weight of zero, such as "q=0.0", refuses the coding.
+    // A weight of zero, such as "q=0.0", disallows the encoding.
     const absl::string_view weight = absl::StripAsciiWhitespace(parts.second);
     return weight.empty() || weight.find_first_of("123456789") != absl::string_view::npos;
   }

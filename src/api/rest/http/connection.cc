@@ -34,7 +34,7 @@ constexpr std::chrono::milliseconds kLingerIdleTimeout{2'000};
 
 std::string_view ToStd(beast::string_view s) { return {s.data(), s.size()}; }
 
-bool IsInflatable(beast::string_view content_encoding) {
+bool IsCompressed(beast::string_view content_encoding) {
   return beast::iequals(content_encoding, "gzip") || beast::iequals(content_encoding, "deflate");
 }
 
@@ -51,7 +51,7 @@ class ConnectionExchange final : public HttpExchange {
   ~ConnectionExchange() override {
     if (streams_response_) {
       loop_->Dispatch([connection = connection_, number = number_] {
-        if (const auto open = connection.lock()) open->EndPieces(number);
+        if (const auto open = connection.lock()) open->CloseIfIncomplete(number);
       });
     }
     if (responded_.exchange(true)) return;
@@ -68,21 +68,22 @@ class ConnectionExchange final : public HttpExchange {
 
   StatusOr<std::string> ReadBody() override {
     return Await<std::string>([number = number_](HttpConnection* connection, auto promise) {
-      connection->ReadPiece(number, std::move(promise));
+      connection->ReadChunk(number, std::move(promise));
     });
   }
 
-  Status WriteBody(std::string piece) override {
-    if (piece.empty()) return OkStatus();
-    auto write = [number = number_, piece = std::move(piece)](HttpConnection* connection,
+  Status WriteBody(std::string chunk) override {
+    if (chunk.empty()) return OkStatus();
+    auto write = [number = number_, chunk = std::move(chunk)](HttpConnection* connection,
                                                               auto promise) mutable {
-      connection->WritePiece(number, std::move(piece), std::move(promise));
+      connection->WriteChunk(number, std::move(chunk), std::move(promise));
     };
     return Await<bool>(std::move(write)).status();
   }
 
  private:
-  // Runs `start`(connection, promise) on the loop, and waits until the promise is kept or dropped.
+  // Runs `start`(connection, promise) on the loop, and waits until the promise is fulfilled or
+  // destroyed.
   template <typename T, typename Start>
   StatusOr<T> Await(Start start) {
     std::promise<T> promise;
@@ -314,12 +315,12 @@ bool HttpConnection::AcceptHeader() {
     return false;
   }
   const auto encoding = header[http::field::content_encoding];
-  if (!encoding.empty() && !beast::iequals(encoding, "identity") && !IsInflatable(encoding)) {
+  if (!encoding.empty() && !beast::iequals(encoding, "identity") && !IsCompressed(encoding)) {
     RejectRequest(MakeError(Reason::kUnsupportedMediaType,
                             "the supported content encodings are gzip and deflate"));
     return false;
   }
-  if (streams_body_ && IsInflatable(encoding)) {
+  if (streams_body_ && IsCompressed(encoding)) {
     RejectRequest(
         MakeError(Reason::kUnsupportedMediaType, "this route does not accept a compressed body"));
     return false;
@@ -357,7 +358,7 @@ void HttpConnection::ParseBody() {
                   fmt::format("the server is overloaded: buffered request bodies exceed {} bytes",
                               context_->options.bodies_bytes_max)));
   }
-  if (streams_body_ && (parser_->is_done() || bytes >= kTimerStepBytes)) return DeliverPiece();
+  if (streams_body_ && (parser_->is_done() || bytes >= kTimerStepBytes)) return DeliverChunk();
   if (parser_->is_done()) return HandleRequest();
   if (bytes >= body_timer_bytes_ + kTimerStepBytes) {
     body_timer_bytes_ = bytes;
@@ -367,21 +368,21 @@ void HttpConnection::ParseBody() {
                             kHeaderReadBytes, kReadBytes));
 }
 
-void HttpConnection::ReadPiece(uint64_t request, std::promise<std::string> piece) {
+void HttpConnection::ReadChunk(uint64_t request, std::promise<std::string> chunk) {
   if (state_ != State::kHandling || request != request_number_) return;
-  if (request_complete_) return piece.set_value("");
+  if (request_complete_) return chunk.set_value("");
   if (!parser_.has_value()) return;  // The response has begun.
-  incoming_piece_ = std::move(piece);
+  incoming_chunk_ = std::move(chunk);
   BeginBody();
 }
 
-void HttpConnection::DeliverPiece() {
+void HttpConnection::DeliverChunk() {
   state_ = State::kHandling;
   timer_->Cancel();
   request_complete_ = parser_->is_done();
   ReleaseBodyBytes();
-  incoming_piece_->set_value(std::exchange(parser_->get().body(), {}));
-  incoming_piece_.reset();
+  incoming_chunk_->set_value(std::exchange(parser_->get().body(), {}));
+  incoming_chunk_.reset();
 }
 
 void HttpConnection::OnParseError(ErrorCode error) {
@@ -421,7 +422,7 @@ void HttpConnection::HandleRequest() {
       .session = std::move(session_),
       .accepts_gzip = AcceptsGzip(ToStd(message[http::field::accept_encoding])),
   };
-  if (!request.body.empty() && IsInflatable(message[http::field::content_encoding])) {
+  if (!request.body.empty() && IsCompressed(message[http::field::content_encoding])) {
     request.inflated_bytes_max = context_->options.body_bytes_max;
   }
   if (auto preflight = context_->options.cors.HandlePreflight(
@@ -463,7 +464,7 @@ void HttpConnection::Write(HttpResponse response) {
   state_ = State::kWriting;
   ReleaseBodyBytes();
   parser_.reset();
-  incoming_piece_.reset();
+  incoming_chunk_.reset();
   const bool within_limit = ReserveResponseBytes(is_head_ ? 0 : response.body.size());
   if (!within_limit && response.status == 200 && response.body.size() > kSmallResponseBytes) {
     ReleaseResponseBytes();
@@ -491,27 +492,27 @@ void HttpConnection::Write(HttpResponse response) {
   BeginWrite();
 }
 
-void HttpConnection::WritePiece(uint64_t request, std::string piece, std::promise<bool> taken) {
-  if (request != request_number_ || piece.size() > streamed_bytes_left_) return;
-  outgoing_piece_.emplace(OutgoingPiece{std::move(piece), std::move(taken)});
-  if (state_ == State::kHandling) WriteNextPiece();
+void HttpConnection::WriteChunk(uint64_t request, std::string chunk, std::promise<bool> taken) {
+  if (request != request_number_ || chunk.size() > streamed_bytes_left_) return;
+  outgoing_chunk_.emplace(OutgoingChunk{std::move(chunk), std::move(taken)});
+  if (state_ == State::kHandling) WriteNextChunk();
 }
 
-void HttpConnection::WriteNextPiece() {
-  if (!outgoing_piece_.has_value()) {
+void HttpConnection::WriteNextChunk() {
+  if (!outgoing_chunk_.has_value()) {
     state_ = State::kHandling;
     return timer_->Cancel();
   }
   state_ = State::kWriting;
   out_head_.clear();
-  out_body_ = std::move(outgoing_piece_->bytes);
+  out_body_ = std::move(outgoing_chunk_->bytes);
   streamed_bytes_left_ -= out_body_.size();
-  outgoing_piece_->taken.set_value(true);
-  outgoing_piece_.reset();
+  outgoing_chunk_->taken.set_value(true);
+  outgoing_chunk_.reset();
   BeginWrite();
 }
 
-void HttpConnection::EndPieces(uint64_t request) {
+void HttpConnection::CloseIfIncomplete(uint64_t request) {
   if (request == request_number_ && streamed_bytes_left_ > 0) Close();
 }
 
@@ -545,7 +546,7 @@ void HttpConnection::OnWritten(const Status& status, size_t bytes) {
   if (state_ == State::kContinue) return ParseBody();
   std::string().swap(out_body_);
   ReleaseResponseBytes();
-  if (streamed_bytes_left_ > 0) return WriteNextPiece();
+  if (streamed_bytes_left_ > 0) return WriteNextChunk();
   if (!keep_alive_) return Finish();
   AwaitRequest();
 }
@@ -588,8 +589,8 @@ void HttpConnection::Close() {
   if (const auto exchange = exchange_.lock()) exchange->MarkClientGone();
   ReleaseBodyBytes();
   ReleaseResponseBytes();
-  incoming_piece_.reset();
-  outgoing_piece_.reset();
+  incoming_chunk_.reset();
+  outgoing_chunk_.reset();
   streamed_bytes_left_ = 0;
   timer_.reset();
   stream_.reset();

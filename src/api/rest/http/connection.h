@@ -47,10 +47,10 @@ class HttpConnection final : public net::Connection {
   // Sends the response to request number `request`. Ignored unless that request is being handled.
   void SendResponse(uint64_t request, HttpResponse response);
   // Implement HttpExchange::ReadBody and WriteBody. On failure, they break the promise.
-  void ReadPiece(uint64_t request, std::promise<std::string> piece);
-  void WritePiece(uint64_t request, std::string piece, std::promise<bool> taken);
+  void ReadChunk(uint64_t request, std::promise<std::string> chunk);
+  void WriteChunk(uint64_t request, std::string chunk, std::promise<bool> taken);
   // Closes the connection if the response to `request` still lacks some of its streamed bytes.
-  void EndPieces(uint64_t request);
+  void CloseIfIncomplete(uint64_t request);
   // Finishes the current request, if one has been received, and then closes.
   void Drain() override;
   void Close() override;
@@ -79,7 +79,7 @@ class HttpConnection final : public net::Connection {
       }
     };
   };
-  struct OutgoingPiece {
+  struct OutgoingChunk {
     std::string bytes;
     std::promise<bool> taken;
   };
@@ -107,14 +107,14 @@ class HttpConnection final : public net::Connection {
   // Starts or resumes reading the body, after sending 100 Continue if the client waits for it.
   void BeginBody();
   void ParseBody();
-  void DeliverPiece();
+  void DeliverChunk();
   void HandleRequest();
   void OnParseError(ErrorCode error);
   // Sends an error response without invoking the handler, and then closes the connection.
   void RejectRequest(const Status& cause);
   void Write(HttpResponse response);
-  // Writes outgoing_piece_, or waits for the handler to provide it.
-  void WriteNextPiece();
+  // Writes outgoing_chunk_, or waits for the handler to provide it.
+  void WriteNextChunk();
   void BeginWrite();
   // Writes the rest of out_head_ and out_body_.
   void WriteMore();
@@ -153,18 +153,18 @@ class HttpConnection final : public net::Connection {
   bool skipped_empty_line_ = false;
   bool is_head_ = false;
   bool streams_body_ = false;
-  std::optional<std::promise<std::string>> incoming_piece_;  // What the handler is waiting for.
+  std::optional<std::promise<std::string>> incoming_chunk_;  // Set while ReadBody is waiting.
   std::string origin_;  // Origin header of the current request.
   std::string peer_address_;
-  std::shared_ptr<auth::Session> session_;  // Of the request whose body is being read.
+  std::shared_ptr<auth::Session> session_;  // Set while the request body is being read.
   TimePoint received_at_;
 
   std::string out_head_;
   std::string out_body_;
   size_t out_written_bytes_ = 0;        // Head and body combined.
   size_t response_reserved_bytes_ = 0;  // This connection's share of context_->responses_bytes.
-  uint64_t streamed_bytes_left_ = 0;    // What the handler has yet to provide.
-  std::optional<OutgoingPiece> outgoing_piece_;
+  uint64_t streamed_bytes_left_ = 0;    // Not yet provided by the handler.
+  std::optional<OutgoingChunk> outgoing_chunk_;
   TimePoint write_deadline_;
   size_t lingered_bytes_ = 0;
   TimePoint linger_deadline_;

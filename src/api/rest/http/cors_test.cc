@@ -73,8 +73,9 @@ TEST_F(CorsTest, WildcardDoesNotAllowCredentials) {
 TEST_F(CorsTest, ErrorResponsesHaveCorsHeaders) {
   StartWith({"*"});
   EXPECT_EQ(Do("OPTIONS", "/nowhere", {}, std::string(kApp) + kPreflightHeaders).status, 204);
-  const std::string tea = std::string(kApp) + "Expect: tea\r\n";
-  for (const Response& response : {Do("GET", "/nowhere", {}, kApp), Do("GET", "/", {}, tea)}) {
+  const std::string bad_expect = std::string(kApp) + "Expect: bad_expect\r\n";
+  for (const Response& response :
+       {Do("GET", "/nowhere", {}, kApp), Do("GET", "/", {}, bad_expect)}) {
     EXPECT_GE(response.status, 400);
     EXPECT_EQ(response.Header("Access-Control-Allow-Origin"), "*");
   }

@@ -24,9 +24,9 @@ std::string_view ConsumeToken(char delimiter, std::string_view* rest) {
     if (c == '\\' && is_quoted) ++end;
     if (c == delimiter && !is_quoted) break;
   }
-  const std::string_view piece = rest->substr(0, end);
+  const std::string_view token = rest->substr(0, end);
   rest->remove_prefix(end < rest->size() ? end + 1 : rest->size());
-  return Trim(piece);
+  return Trim(token);
 }
 
 }  // namespace

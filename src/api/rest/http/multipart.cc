@@ -13,7 +13,7 @@ constexpr size_t kMultipartSkippedBytesMax = 64 << 10;
 }  // namespace
 
 MultipartFieldReader::MultipartFieldReader(std::string_view boundary, std::string field,
-                                           PieceSource body)
+                                           ChunkSource body)
     : delimiter_(fmt::format("\r\n--{}", boundary)),
       field_(std::move(field)),
       body_(std::move(body)) {}
@@ -31,9 +31,9 @@ StatusOr<std::string> MultipartFieldReader::Read() {
       bytes = buffer_.size() - std::min(buffer_.size(), delimiter_.size());
     }
     if (bytes > 0) {
-      std::string piece = std::exchange(buffer_, buffer_.substr(bytes));
-      piece.resize(bytes);
-      return piece;
+      std::string chunk = std::exchange(buffer_, buffer_.substr(bytes));
+      chunk.resize(bytes);
+      return chunk;
     }
     VECTRON_RETURN_IF_ERROR(Fill());
   }
@@ -81,11 +81,11 @@ Status MultipartFieldReader::CountSkipped(size_t bytes) {
 }
 
 Status MultipartFieldReader::Fill() {
-  VECTRON_ASSIGN_OR_RETURN(const std::string piece, body_());
-  if (piece.empty()) {
+  VECTRON_ASSIGN_OR_RETURN(const std::string chunk, body_());
+  if (chunk.empty()) {
     return InvalidArgument(fmt::format("the form has no complete field '{}'", field_));
   }
-  buffer_ += piece;
+  buffer_ += chunk;
   return OkStatus();
 }
 

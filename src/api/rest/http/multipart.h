@@ -12,14 +12,14 @@ namespace vectron::api::rest {
 // memory. Not thread-safe.
 class MultipartFieldReader {
  public:
-  // Returns the next piece of a stream, which is empty only at the end.
-  using PieceSource = std::function<StatusOr<std::string>()>;
+  // Returns the next chunk of a stream, which is empty only at the end.
+  using ChunkSource = std::function<StatusOr<std::string>()>;
 
-  MultipartFieldReader(std::string_view boundary, std::string field, PieceSource body);
+  MultipartFieldReader(std::string_view boundary, std::string field, ChunkSource body);
 
-  // Returns the next piece of the field's value. At its end, consumes the rest of the body and
-  // returns an empty piece. Errors: those of the body, and INVALID_ARGUMENT if it is malformed,
-  // lacks the field or has much other data.
+  // Returns the next chunk of the field's value. At its end, consumes the rest of the body and
+  // returns an empty chunk. Errors: those of the body, and INVALID_ARGUMENT if it is malformed,
+  // lacks the field or has over 64 KiB of other data.
   StatusOr<std::string> Read();
 
  private:
@@ -34,7 +34,7 @@ class MultipartFieldReader {
 
   const std::string delimiter_;
   const std::string field_;
-  const PieceSource body_;
+  const ChunkSource body_;
   State state_ = State::kBeforeField;
   std::string buffer_ = "\r\n";  // The first delimiter has no line break before it.
   size_t skipped_bytes_ = 0;

@@ -10,18 +10,18 @@
 namespace vectron::api::rest {
 namespace {
 
-// Returns the field "file" of a form that arrives in pieces of `piece_bytes`, or the error message.
-std::string ReadFormField(std::string_view form, size_t piece_bytes) {
+// Returns the field "file" of a form that arrives in chunks of `chunk_bytes`, or the error message.
+std::string ReadFormField(std::string_view form, size_t chunk_bytes) {
   MultipartFieldReader reader("xyz", "file", [&]() -> StatusOr<std::string> {
-    const std::string piece(form.substr(0, piece_bytes));
-    form.remove_prefix(piece.size());
-    return piece;
+    const std::string chunk(form.substr(0, chunk_bytes));
+    form.remove_prefix(chunk.size());
+    return chunk;
   });
   for (std::string value;;) {
-    const StatusOr<std::string> piece = reader.Read();
-    if (!piece.ok()) return std::string(piece.status().message());
-    if (piece->empty()) return form.empty() ? value : "the form was not consumed";
-    value += *piece;
+    const StatusOr<std::string> chunk = reader.Read();
+    if (!chunk.ok()) return std::string(chunk.status().message());
+    if (chunk->empty()) return form.empty() ? value : "the form was not consumed";
+    value += *chunk;
   }
 }
 
