@@ -46,7 +46,7 @@ def upsert(server, collection, ids, seed=1):
 
 
 def fill(server, collection, count=300, **settings):
-    """Creates a collection with some of everything, and returns its contents."""
+    """Creates a collection that uses every feature a backup stores; returns its contents."""
     path = f"/collections/{collection}"
     vectors = {"vectors": {"size": DIMENSION, "distance": "Dot"}, "sparse_vectors": {"words": {}}}
     ok(server, "PUT", path, vectors | {"metadata": {"owner": "shop"}} | settings)

@@ -98,7 +98,7 @@ def test_a_restored_collection_survives_restarts_and_a_leader_kill(cluster):
 
 @pytest.mark.parametrize("victim", ["coordinator", "worker"])
 @pytest.mark.parametrize("kind", ["create", "restore"])
-def test_kill_during_a_job_leaves_all_or_nothing(cluster, kind, victim):
+def test_job_is_atomic_when_a_node_is_killed(cluster, kind, victim):
     node, name = cluster.nodes[0], f"{kind}-{victim}"
     killed = node if victim == "coordinator" else cluster.nodes[1]
     if kind == "create":
@@ -229,23 +229,23 @@ def test_retention_counts_only_its_label(server):
     assert backup_names(server) == ["manual", "b", "c"]
 
 
-def test_damaged_files_are_detected(server):
+def test_corrupt_files_are_detected(server):
     shoes = fill(server, "shoes")
-    backup(server, "create", "damaged")
+    backup(server, "create", "corrupt")
     target = server.data_dir / "backups"
     largest = max((target / "files").iterdir(), key=lambda path: path.stat().st_size)
-    for path in (largest, target / "manifests/damaged"):
+    for path in (largest, target / "manifests/corrupt"):
         intact = path.read_bytes()
         flipped = bytearray(intact)
         flipped[len(intact) // 2] ^= 1
-        for damaged in (flipped, intact[:-1]):
-            path.write_bytes(damaged)
+        for corrupt in (flipped, intact[:-1]):
+            path.write_bytes(corrupt)
             for command in (["verify"], ["restore", "--replace"], ["restore", "--as=copy"]):
-                completed = run_backup(server, *command, "damaged")
+                completed = run_backup(server, *command, "corrupt")
                 assert completed.returncode == 4, completed.stderr
             assert contents(server, "shoes") == shoes and not exists(server, "copy")
         path.write_bytes(intact)
-        backup(server, "verify", "damaged")
+        backup(server, "verify", "corrupt")
 
 
 def test_unusable_targets_fail_cleanly(make_server, tmp_path):
@@ -267,7 +267,7 @@ def test_unusable_targets_fail_cleanly(make_server, tmp_path):
     backup(server, "create", "first", "--target=blocked")
 
 
-def test_a_full_target_lists_no_backup(make_server, tmp_path):
+def test_backup_to_full_target_fails_and_is_not_listed(make_server, tmp_path):
     target = tmp_path / "small"
     target.mkdir()
     script = 'mount -t tmpfs -o size=192k tmpfs "$0" && exec "$@"'

@@ -98,7 +98,7 @@ def test_recover_computes_a_checksum_that_was_not_recorded(server):
     assert contents(server, "copy") == caps
 
 
-def test_recover_opens_no_url_or_file(node):
+def test_recover_does_not_open_arbitrary_urls_or_files(node):
     path = "/collections/target/snapshots/recover"
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}/a.snapshot"
@@ -131,7 +131,7 @@ def make_entry(name, data=b"", **attributes):
     return entry, data
 
 
-def test_hostile_archives_change_nothing(node, server, tmp_path):
+def test_malicious_archives_are_rejected(node, server, tmp_path):
     """`server` has none of the archive's files, so it must read them all."""
     hats = fill(server, "hats", 10)
     manifest, *files = entries_of(node.archive)

@@ -52,7 +52,7 @@ def store(shared_server):
     """A store with all documents. Tests must not change its contents."""
     created = open_store(shared_server, "haystack")
     everything = documents.DOCUMENTS + documents.FILLER
-    assert created.write_documents([document(*one) for one in everything]) == len(everything)
+    assert created.write_documents([document(*doc) for doc in everything]) == len(everything)
     yield created
     created.close()
 
@@ -66,7 +66,7 @@ def both(*conditions):
 
 
 def texts_of(found):
-    return [one.content for one in found]
+    return [doc.content for doc in found]
 
 
 def test_search(store):
@@ -82,7 +82,7 @@ def test_search(store):
         filters=where("group", "==", "sound"),
     )["documents"]
     assert texts_of(found)[0] == "play music and resize its window"
-    assert {one.meta["group"] for one in found} == {"sound"}
+    assert {doc.meta["group"] for doc in found} == {"sound"}
 
 
 def test_sparse_search(store):
@@ -103,11 +103,11 @@ def test_hybrid_search(store):
         filters=where("group", "in", ["sound", "graphics"]),
     )["documents"]
     assert texts_of(found)[0] == "edit music in a terminal"
-    assert {one.meta["group"] for one in found} <= {"sound", "graphics"}
+    assert {doc.meta["group"] for doc in found} <= {"sound", "graphics"}
     found = retriever.run(
         documents.dense(query), sparse(query), group_by="meta.group", group_size=1
     )["documents"]
-    groups = [one.meta["group"] for one in found]
+    groups = [doc.meta["group"] for doc in found]
     assert groups[:2] == ["editors", "sound"] and len(set(groups)) == len(groups)
 
 
@@ -129,20 +129,20 @@ def test_filters(store, filters, count):
 
 
 def test_duplicate_policies(store):
-    one = document(*documents.DOCUMENTS[0])
+    doc = document(*documents.DOCUMENTS[0])
     with pytest.raises(DuplicateDocumentError):
-        store.write_documents([one], DuplicatePolicy.FAIL)
-    assert store.write_documents([one], DuplicatePolicy.SKIP) == 0
-    assert store.write_documents([one], DuplicatePolicy.OVERWRITE) == 1
+        store.write_documents([doc], DuplicatePolicy.FAIL)
+    assert store.write_documents([doc], DuplicatePolicy.SKIP) == 0
+    assert store.write_documents([doc], DuplicatePolicy.OVERWRITE) == 1
     assert store.count_documents() == len(documents.DOCUMENTS + documents.FILLER)
 
 
 def test_update_and_delete(shared_server):
     store = open_store(shared_server, "haystack-changes")
     sound = where("group", "==", "sound")
-    store.write_documents([document(*one) for one in documents.DOCUMENTS])
+    store.write_documents([document(*doc) for doc in documents.DOCUMENTS])
     assert store.update_by_filter(sound, {"year": 2030}) == 3
-    assert {one.meta["year"] for one in store.filter_documents(sound)} == {2030}
+    assert {doc.meta["year"] for doc in store.filter_documents(sound)} == {2030}
     store.delete_documents([store.filter_documents(sound)[0].id])
     assert store.count_documents_by_filter(sound) == 2
     assert store.delete_by_filter(where("year", "<", 2022)) == 2

@@ -46,11 +46,11 @@ def store(request, shared_server):
     created.client.delete_collection(created.collection_name)
 
 
-def metadata_filter(**wanted):
+def metadata_filter(**fields):
     return models.Filter(
         must=[
             models.FieldCondition(key=f"metadata.{key}", match=models.MatchValue(value=value))
-            for key, value in wanted.items()
+            for key, value in fields.items()
         ]
     )
 

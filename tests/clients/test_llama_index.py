@@ -82,7 +82,7 @@ def test_search(store):
     ]
     assert found.similarities[0] == pytest.approx(1)
     assert found.nodes[0].metadata == {"group": "graphics", "year": 2021}
-    assert found.ids == [one.node_id for one in found.nodes]
+    assert found.ids == [each.node_id for each in found.nodes]
 
 
 @pytest.mark.parametrize(
@@ -125,7 +125,7 @@ def test_filters(store, conditions, texts):
 
 def test_search_restricted_to_node_and_document_ids(store):
     nodes = store.query(make_query("music", limit=3)).nodes
-    ids = [one.node_id for one in nodes[:2]]
+    ids = [each.node_id for each in nodes[:2]]
     assert set(store.query(make_query("photos", node_ids=ids)).ids) == set(ids)
     found = store.query(make_query("photos", doc_ids=["file of editors"]))
     assert texts_of(found.nodes) == ["edit text in a terminal"]
@@ -147,7 +147,7 @@ def test_hybrid_search(store):
             )
         )
         assert texts_of(found.nodes)[0] == "record music from a microphone"
-        assert "filling" not in {one.metadata["group"] for one in found.nodes}
+        assert "filling" not in {each.metadata["group"] for each in found.nodes}
 
 
 def test_delete(store):
@@ -163,7 +163,9 @@ def test_delete(store):
             ]
         ]
     )
-    zebra, *others = sorted(store.get_nodes(filters=animals), key=lambda one: one.metadata["year"])
+    zebra, *others = sorted(
+        store.get_nodes(filters=animals), key=lambda each: each.metadata["year"]
+    )
     store.delete_nodes([zebra.node_id])
     assert set(texts_of(store.get_nodes(filters=animals))) == set(texts_of(others))
     store.delete_nodes(filters=where(("year", FilterOperator.EQ, 1991)))

@@ -18,7 +18,7 @@ COUNT = 500
 
 @pytest.fixture(scope="module", params=["rest", "grpc"])
 def client(shared_server, request):
-    # The client warns about a server whose version it does not know.
+    # The client warns about an unrecognized server version.
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         opened = QdrantClient(
@@ -177,7 +177,7 @@ def field(key, **condition):
     return models.FieldCondition(key=key, **condition)
 
 
-def found_by(client, name, query_filter):
+def matching_ids(client, name, query_filter):
     hits = client.query_points(name, query=[1, 0], query_filter=query_filter, limit=1000).points
     by_search = sorted(hit.id for hit in hits)
     by_scroll = [point.id for point in client.scroll(name, query_filter, limit=1000)[0]]
@@ -206,7 +206,7 @@ def test_filters(client, make_collection):
     )
 
     def found(query_filter):
-        return found_by(client, name, query_filter)
+        return matching_ids(client, name, query_filter)
 
     tenant = field("tenant", match=models.MatchValue(value="a"))
     small = field("size", range=models.Range(lt=8))
@@ -257,7 +257,7 @@ def test_text_matching_follows_the_index_settings(client, make_collection):
     )
 
     def found(match):
-        return found_by(client, name, models.Filter(must=[field("title", match=match)]))
+        return matching_ids(client, name, models.Filter(must=[field("title", match=match)]))
 
     def index(**options):
         client.create_payload_index(name, "title", models.TextIndexParams(type="text", **options))

@@ -159,23 +159,23 @@ def write(client, name):
     assert [result.status for result in results] == [m.UpdateStatus.COMPLETED] * len(operations)
 
 
-def plain(value):
+def normalize(value):
     """Removes what may differ: versions, the digits of a float32, and {} for no payload."""
     if hasattr(value, "model_dump"):
         value = value.model_dump(warnings=False)
     if isinstance(value, dict):
-        kept = {key: plain(item) for key, item in value.items() if key != "version"}
+        kept = {key: normalize(item) for key, item in value.items() if key != "version"}
         return {key: item for key, item in kept.items() if item or key != "payload"}
     if isinstance(value, list | tuple):
-        return [plain(item) for item in value]
+        return [normalize(item) for item in value]
     return float(np.float32(value)) if isinstance(value, float) else value
 
 
 def check_same(clients, read):
     """Returns the result of `read(client, collection)`, which must not depend on the protocols."""
-    expected = plain(read(clients["rest"], "rest"))
-    assert plain(read(clients["grpc"], "rest")) == expected, "reads differ"
-    assert plain(read(clients["rest"], "grpc")) == expected, "writes differ"
+    expected = normalize(read(clients["rest"], "rest"))
+    assert normalize(read(clients["grpc"], "rest")) == expected, "reads differ"
+    assert normalize(read(clients["rest"], "grpc")) == expected, "writes differ"
     return expected
 
 
@@ -403,7 +403,7 @@ def test_responses_have_vectors_in_the_flat_form_too(clients):
     assert list(multi.data) == [x for each in multi.multi_dense.vectors for x in each.data]
 
 
-def test_deepest_filter_works_where_the_gateway_extends_it(clients, shared_server):
+def test_filter_at_max_depth_works_when_the_gateway_wraps_it(clients, shared_server):
     deep = {"must": [{"has_id": [1, 2]}]}
     for _ in range(32):
         deep = {"must": [deep]}

@@ -1,4 +1,4 @@
-"""Injects faults into a real cluster in random order and checks what its clients saw.
+"""Injects faults into a real cluster in random order and checks the client history.
 
 Each round starts a workload of point and metadata operations, injects one fault, and checks that
 
@@ -202,7 +202,7 @@ def create_collection(cluster, name, vectors=VECTORS):
 
 
 class Ledger:
-    """A collection that lives through all rounds, in which each id has one possible value."""
+    """An append-only collection that is kept across all rounds, to detect lost writes."""
 
     NAME = "ledger"
     PATH = f"/collections/{NAME}/points"

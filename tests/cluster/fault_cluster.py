@@ -18,7 +18,7 @@ class NotPermitted(Exception):
 
 
 class Node(local_cluster.Node):
-    """A node on host `number` of a Network, which peers know by its DNS name."""
+    """A node on host `number` of a Network, which peers address by its DNS name."""
 
     def __init__(self, binary, directory, name, network, number, args):
         self.number = number

@@ -21,18 +21,18 @@ RECREATED, ALIAS, SETTINGS = "meta_recreated", "meta_alias", "meta_settings"
 REGISTERS = {RECREATED: 1001, ALIAS: 1002, "strict_mode": 1003, "index": 1004}
 TIMEOUT_S = 4
 
-Response = collections.namedtuple("Response", "status body begin end")  # status None: lost
+Response = collections.namedtuple("Response", "status body begin end")  # status None: no response
 
 
 class MetadataWorkload:
-    """Passes history entries to `record` and invalid responses to `wrong`, until `stop` is set."""
+    """Passes history entries to `record` and bad responses to `incorrect`, until `stop` is set."""
 
-    def __init__(self, nodes, seed, record, wrong, stop):
+    def __init__(self, nodes, seed, record, incorrect, stop):
         self.changes = collections.Counter()  # acknowledged, by register
         self._nodes = nodes
         self._seed = seed
         self._record = record
-        self._wrong = wrong
+        self._incorrect = incorrect
         self._stop = stop
         self._values = itertools.count(1)
         self._targets = {}  # collections created for the alias -> whether a switch is in doubt
@@ -62,7 +62,7 @@ class MetadataWorkload:
             while not self._stop.wait(pause_s):
                 rng.choice(operations)(rng.choice(nodes), rng)
         except Exception:  # a dead client must fail the check
-            self._wrong.append(traceback.format_exc())
+            self._incorrect.append(traceback.format_exc())
 
     # Writers ----------------------------------------------------------------
 
@@ -130,7 +130,7 @@ class MetadataWorkload:
         self._record_served(name, self._last_seen.get((node.name, name)), response)
 
     def _query(self, node, rng):
-        name, vector = self._guess(node, rng)
+        name, vector = self._pick_target(node, rng)
         stage = {"query": [1], "using": vector}
         self._record_served(
             name,
@@ -141,13 +141,13 @@ class MetadataWorkload:
         )
 
     def _write_batch(self, node, rng):
-        name, vector = self._guess(node, rng)
+        name, vector = self._pick_target(node, rng)
         upsert = {"upsert": {"points": [{"id": i, "vector": {vector: [1]}} for i in range(8)]}}
         response = self._send(
             node, "POST", f"/collections/{name}/points/batch", {"operations": [upsert, upsert]}
         )
         if response.status == 400 and "operations[1]" in response.body["status"]["error"]:
-            self._wrong.append(("a batch saw two collections", response))
+            self._incorrect.append(("a batch saw two collections", response))
         self._record_served(name, vector, response)
 
     def _list_aliases(self, node, _):
@@ -175,7 +175,7 @@ class MetadataWorkload:
         if limit := re.search(r"Limit exceeded \d+ > (\d+)", str(response.body)):
             self._record_read("strict_mode", limit[1], response)
 
-    def _guess(self, node, rng):
+    def _pick_target(self, node, rng):
         name = rng.choice([RECREATED, ALIAS])
         return name, self._last_seen.get((node.name, name), "unknown")
 

@@ -1,6 +1,6 @@
 """A private network for a test cluster: one namespace per host, joined by a bridge. Needs root.
 
-Hosts are numbered from 0. Each has a fixed client IP, which faults leave alone, and a peer IP,
+Hosts are numbered from 0. Each has a fixed client IP, which faults do not affect, and a peer IP,
 which has a DNS name and can change. Both ranges are reserved for network tests (RFC 2544).
 """
 
@@ -98,7 +98,7 @@ class Network:
             self._ip(host, "neigh flush dev eth0")
 
     def drop_packets(self, source, target):
-        """Silently, so that the sender sees timeouts and no errors."""
+        """Drops packets silently, so that the sender gets timeouts instead of errors."""
         self._ip(
             source,
             f"neigh replace {self._peer_ips[target]} lladdr {UNUSED_MAC} dev eth0 nud permanent",

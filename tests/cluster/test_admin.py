@@ -68,13 +68,13 @@ def test_abandoned_verify_does_not_block_shutdown(cluster):
         )[0]
         == 200
     )
-    holder = next(
+    leader = next(
         other
         for other in cluster.nodes
         if other is not node
         and other in [cluster.node_of(shard["leader_node_id"]) for shard in cluster.shards()]
     )
-    holder.kill9()
+    leader.kill9()
     verify = subprocess.Popen(
         [node.binary, "admin", "verify", "--server", node.grpc_address],
         stdout=subprocess.DEVNULL,

@@ -96,7 +96,7 @@ def test_node_of_another_cluster_cannot_join(make_cluster, tmp_path):
     assert "cluster" in foreign.log_tail()
 
 
-def test_new_node_does_not_guess_between_two_clusters(make_cluster, make_server):
+def test_new_node_waits_while_seeds_belong_to_two_clusters(make_cluster, make_server):
     one, other = (make_cluster(1, name=name).nodes[0] for name in ("one", "other"))
     seeds = f"{other.internal_address},{one.internal_address}"
     new = make_server("--internal-listen", "127.0.0.1:0", "--join", seeds)

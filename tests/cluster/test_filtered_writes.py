@@ -14,7 +14,7 @@ COLLECTION = "/collections/groups"
 
 
 class GroupWriter(threading.Thread):
-    """The only writer of one group of points, so it knows the exact state after each write."""
+    """The only writer of one group of points, so the state after each write is predictable."""
 
     def __init__(self, nodes, group, stop):
         super().__init__(daemon=True)

@@ -1,4 +1,4 @@
-"""What an orchestrator relies on: readiness, scaling, stateless gateways, graceful shutdown."""
+"""Behavior for orchestrators: readiness, scaling, stateless gateways, graceful shutdown."""
 
 import http.client
 import os
@@ -22,7 +22,7 @@ def node_id(node):
 def test_every_disk_can_be_replaced_as_soon_as_the_previous_node_is_ready(
     cluster, make_collection, make_server
 ):
-    # This node is down meanwhile, and returns to a cluster in which it knows no node.
+    # This node is down during the replacements, so all its cached node ids are stale on restart.
     absent = make_server(
         "--roles",
         "placement",
@@ -54,7 +54,7 @@ def test_a_node_restarts_and_is_ready_while_a_shard_is_unavailable(cluster, make
     wait_for(lambda: "cannot serve" in first.http("GET", "/readyz")[1])
 
 
-def test_a_decommissioned_node_returns_only_with_rejoin(cluster, make_collection):
+def test_decommissioned_node_restarts_only_with_rejoin_flag(cluster, make_collection):
     first = cluster.nodes[0]
     make_collection(first)
     put(first, 1, 11)
@@ -75,7 +75,7 @@ def test_a_decommissioned_node_returns_only_with_rejoin(cluster, make_collection
     assert get(leaving, 1) == 11
 
 
-def test_a_node_that_is_not_among_its_peers_joins_them(make_cluster, make_server):
+def test_node_not_listed_in_peers_flag_joins_the_cluster(make_cluster, make_server):
     first = make_cluster(1).nodes[0]
     second = make_server("--peers", first.internal_address, "--internal-listen", "127.0.0.1:0")
     second.start()

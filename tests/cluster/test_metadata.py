@@ -38,7 +38,7 @@ def test_the_history_is_linearizable_through_placement_failovers(cluster, check_
         before = load.metadata.changes.copy()
         wait_for(
             lambda: (
-                load.wrong
+                load.incorrect
                 or all(
                     load.metadata.changes[register] >= before[register] + 3
                     for register in metadata_workload.REGISTERS
@@ -111,7 +111,7 @@ def test_partitions_from_placement(make_fault_cluster):
 
     # A gateway that misses a switch never uses the old target, and still serves it by name.
     wait_for(lambda: upsert(gateway, "live", 1) == 200)
-    gateway.pause()  # or it would reach placement through a worker
+    gateway.pause()  # otherwise it would reach placement through a worker
     cluster.cut_link(first, gateway)
     wait_for(lambda: upsert(worker, "blue", 1) == 200)
     point_alias_at(first, "green")

@@ -35,7 +35,7 @@ def test_all_nodes_change_addresses_at_once(cluster, make_collection):
     assert sorted(known_addresses) == sorted(moved.values())
 
 
-def test_member_mistaken_for_a_copy_returns_with_moved_from(cluster, make_collection):
+def test_member_mistaken_for_a_copy_rejoins_with_moved_from_flag(cluster, make_collection):
     make_collection(cluster.nodes[0])
     put(cluster.nodes[0], 1, 11)
     cluster.wait_healthy()

@@ -1,4 +1,4 @@
-"""A fault of one link, one disk or DNS causes no outage, and hopeless requests fail early."""
+"""A link, disk or DNS fault causes no outage, and requests without a quorum fail fast."""
 
 import concurrent.futures
 import os
@@ -130,7 +130,7 @@ def test_unreplicated_shards_stay_reachable_across_a_one_way_cut(
     assert_serving(cluster.nodes)
 
 
-def test_one_full_disk_is_tolerated_and_two_reject_only_growth(faulty):
+def test_one_full_disk_is_tolerated_and_two_allow_only_deletes(faulty):
     full = placement_leader(faulty)
     faulty.fill_disk(full)
     wait_until(lambda: placement_leader(faulty) is not full)
@@ -153,7 +153,7 @@ def test_one_full_disk_is_tolerated_and_two_reject_only_growth(faulty):
 def test_a_drop_frees_space_while_two_disks_stay_completely_full(faulty):
     healthy, *full = faulty.nodes
     for node in full:
-        # Without these, the node cannot free anything, as if another program took it at once.
+        # Empty the ballast files, as if another program immediately took any space that is freed.
         for ballast in (node.data_dir / "raft").glob("ballast-*"):
             ballast.write_bytes(b"")
         faulty.fill_disk(node, free_bytes=1 << 20)

@@ -100,7 +100,7 @@ def test_runbook_recovers_a_cluster_from_one_of_three_nodes(cluster, make_collec
     wait_for(lambda: lost[0].http("GET", "/collections")[0] == 200)
 
 
-def test_stale_survivor_and_old_majority_that_was_only_suspended(make_cluster, make_collection):
+def test_recovery_from_stale_survivor_fences_paused_majority(make_cluster, make_collection):
     roles = [*[["--roles", "placement,gateway"]] * 3, ["--roles", "worker,gateway"]]
     cluster = make_cluster(4, node_args=roles)
     survivor, *lost, worker = (cluster.node_of(node_id) for node_id in (1, 2, 3, 4))

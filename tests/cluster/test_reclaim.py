@@ -56,20 +56,22 @@ def vector_tails():
 
 
 def upsert(node, batch, name="big"):
-    """(status, response) of writing one batch of distinct vectors; waits out 429."""
+    """(status, response) of writing one batch of distinct vectors; retries on 429."""
     points = ",".join(
         f'{{"id":{batch * BATCH + i},"vector":[0.5,{batch / 100},{tail}]}}'
         for i, tail in enumerate(vector_tails())
     )
     for _ in range(600):
-        with contextlib.closing(http.client.HTTPConnection(node.host, node.http_port, 90)) as link:
-            link.request(
+        with contextlib.closing(
+            http.client.HTTPConnection(node.host, node.http_port, 90)
+        ) as connection:
+            connection.request(
                 "PUT",
                 f"/collections/{name}/points",
                 f'{{"points":[{points}]}}',
                 {"Content-Type": "application/json"},
             )
-            response = link.getresponse()
+            response = connection.getresponse()
             if response.status != 429:
                 return response.status, json.load(response)
         time.sleep(0.2)
@@ -77,7 +79,7 @@ def upsert(node, batch, name="big"):
 
 
 def fill(node):
-    """Writes until that is rejected. Returns the number of points and the error message."""
+    """Writes until a write is rejected. Returns the number of points and the error message."""
     for batch in range(BATCHES_IN_LIMIT):
         status, response = upsert(node, batch)
         if status != 200:
@@ -121,7 +123,7 @@ def secret(seed, size=100):
 
 
 def file_types_holding(node, text):
-    # In pieces: compression may split the text.
+    # Search for fragments, because compression may split the text.
     pieces = [text[i : i + 20].encode() for i in range(0, 100, 20)]
     return {path.suffix for path, data in contents(node) if any(p in data for p in pieces)}
 
@@ -255,11 +257,11 @@ def test_one_deleted_point_is_erased_within_the_maximum_delay(make_server):
     assert file_types_holding(node, secret(1))
 
 
-def test_compact_erases_payloads_everywhere_or_names_the_missing_replica(cluster):
+def test_compact_erases_payloads_on_all_replicas_or_reports_failed_ones(cluster):
     node, _, absent = cluster.nodes
     texts = [secret(0), secret(1, 5000), secret(2), secret(3, 5000), secret(4)]
     create(node, "c", size=2, shards=2)
-    create(node, "bystander", size=2)
+    create(node, "unrelated", size=2)
     put_texts(node, "c", texts)
     call(
         node,
@@ -269,7 +271,7 @@ def test_compact_erases_payloads_everywhere_or_names_the_missing_replica(cluster
     )
     node.admin("compact", "--collection", "a")
     put_texts(node, "c", texts)
-    put_texts(node, "bystander", ["only in the log"])
+    put_texts(node, "unrelated", ["only in the log"])
     cluster.check_replicas()
     for each in cluster.nodes:
         assert file_types_holding(each, texts[0]) >= {".sst"}
@@ -295,5 +297,5 @@ def test_compact_erases_payloads_everywhere_or_names_the_missing_replica(cluster
         assert not any(file_types_holding(each, text) for text in texts[:4])
     cluster.up()
     assert call(node, "GET", "c/points/4")["payload"]["text"] == texts[4]
-    assert call(node, "GET", "bystander/points/0")["payload"]["text"] == "only in the log"
+    assert call(node, "GET", "unrelated/points/0")["payload"]["text"] == "only in the log"
     cluster.check_replicas()

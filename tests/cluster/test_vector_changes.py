@@ -7,7 +7,7 @@ PATH = "/collections/c"
 POINT_COUNT = 2000
 
 
-def until(condition):
+def wait_until(condition):
     deadline = time.monotonic() + 60
     while not condition():
         assert time.monotonic() < deadline
@@ -25,7 +25,7 @@ def send(node, method, path, body=None):
         time.sleep(0.05)
 
 
-def found(node, name, size):
+def count_hits(node, name, size):
     query = {"query": [1] * size, "using": name, "limit": POINT_COUNT, "params": {"exact": True}}
     return len(send(node, "POST", "/points/query", query)["points"])
 
@@ -54,13 +54,13 @@ def test_vector_changes_survive_killed_nodes(cluster):
 
     send(node, "PATCH", "", {"vectors": {"new": {"hnsw_config": {"m": 4}, "on_disk": True}}})
     second.kill9()
-    assert found(node, "new", 3) == POINT_COUNT
+    assert count_hits(node, "new", 3) == POINT_COUNT
     second.start()
-    until(lambda: send(node, "GET", "")["status"] == "green")
+    wait_until(lambda: send(node, "GET", "")["status"] == "green")
 
     for each in cluster.nodes:
-        assert found(each, "new", 3) == POINT_COUNT
-        assert found(each, "old", 2) == 0
+        assert count_hits(each, "new", 3) == POINT_COUNT
+        assert count_hits(each, "old", 2) == 0
         assert list(send(each, "GET", "/points/1")["vector"]) == ["new"]
     compared = node.client("admin", "verify", "--collection", "c", timeout_s=120).stdout
     assert compared.count("equal") == 9 and "DIFFERENT" not in compared

@@ -32,14 +32,14 @@ class Workload:
         self.lines = []
         self.writes = []  # (begin, end) of each acknowledged write
         self.failures = []  # (time, client, error)
-        self.wrong = []  # responses with duplicate or unknown points
+        self.incorrect = []  # responses with duplicate or unknown points
         self._lock = threading.Lock()
         self._next_value = 1
         self._stop = threading.Event()
         self._threads = []
         self._client = threading.local()  # the current thread's client number
         self.metadata = (
-            MetadataWorkload(nodes, seed, self._record, self.wrong, self._stop)
+            MetadataWorkload(nodes, seed, self._record, self.incorrect, self._stop)
             if metadata
             else None
         )
@@ -64,7 +64,7 @@ class Workload:
 
     def check(self, program):
         """Fails unless the history is linearizable."""
-        assert not self.wrong, self.wrong[:3]
+        assert not self.incorrect, self.incorrect[:3]
         completed = subprocess.run(
             [program],
             input="\n".join(self.lines),
@@ -139,7 +139,7 @@ class Workload:
             if status == 200:
                 entry["end"] = time.monotonic_ns()
             else:
-                self._fail(f"{method} {path}: {status} {response}")
+                self._record_failure(f"{method} {path}: {status} {response}")
         finally:
             with self._lock:
                 self.lines.append(json.dumps(entry))
@@ -150,7 +150,7 @@ class Workload:
         begin = time.monotonic_ns()
         status, body = self._send(connection, "GET", f"/points/{point}")
         if status not in (200, 404):
-            return self._fail(f"GET: {status} {body}")
+            return self._record_failure(f"GET: {status} {body}")
         value = body["result"]["payload"]["value"] if status == 200 else None
         self._record({"point": point, "read": value, "begin": begin, "end": time.monotonic_ns()})
 
@@ -163,10 +163,10 @@ class Workload:
             {"query": [1, 1, 1, 1], "limit": 2 * len(POINTS), "with_payload": True},
         )
         if status != 200:
-            return self._fail(f"query: {status} {body}")
+            return self._record_failure(f"query: {status} {body}")
         found = {str(hit["id"]): hit["payload"]["value"] for hit in body["result"]["points"]}
         if len(found) < len(body["result"]["points"]) or not set(map(int, found)) <= set(POINTS):
-            self.wrong.append(body)
+            self.incorrect.append(body)
         self._record(
             {"search": found, "points": POINTS, "begin": begin, "end": time.monotonic_ns()}
         )
@@ -185,6 +185,6 @@ class Workload:
         with self._lock:
             self.lines.append(json.dumps(entry))
 
-    def _fail(self, what):
+    def _record_failure(self, error):
         with self._lock:
-            self.failures.append((time.monotonic_ns(), self._client.number, what))
+            self.failures.append((time.monotonic_ns(), self._client.number, error))

@@ -177,8 +177,8 @@ class Bench:
         )
         for entry in worst[:5]:
             print_status(
-                f"  {entry['factor']:.1f}x: {entry['matches']:,} match, {'/'.join(entry['plans'])}: "
-                f"{json.dumps(entry['filter'])}"
+                f"  {entry['factor']:.1f}x: {entry['matches']:,} match, "
+                f"{'/'.join(entry['plans'])}: {json.dumps(entry['filter'])}"
             )
         return {
             "queries": len(queries),

@@ -119,8 +119,8 @@ def kill_under_load(cluster, reader, preloaded, stored_s, print_status):
     victim.kill9()
     time.sleep(LOAD_SECONDS)
     load.stop()
-    if load.wrong:
-        raise ClusterFailed(f"{len(load.wrong)} incorrect results: {load.wrong[0]}")
+    if load.incorrect:
+        raise ClusterFailed(f"{len(load.incorrect)} incorrect results: {load.incorrect[0]}")
     span = (killed - 0.5, killed + LOAD_SECONDS)
     print_status("Restarting the node and reading every point through it")
     victim.start()

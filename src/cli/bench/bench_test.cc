@@ -87,8 +87,8 @@ class GroundTruthTest : public ::testing::Test {
 };
 
 // Reference implementation in double precision.
-std::vector<int32_t> Naive(const std::vector<std::vector<float>>& base,
-                           const std::vector<float>& query, Metric metric, size_t k) {
+std::vector<int32_t> BruteForce(const std::vector<std::vector<float>>& base,
+                                const std::vector<float>& query, Metric metric, size_t k) {
   std::vector<std::pair<double, int32_t>> all;
   for (size_t row = 0; row < base.size(); ++row) {
     double squared = 0, absolute = 0, dot = 0, norm = 0;
@@ -130,7 +130,8 @@ TEST_F(GroundTruthTest, MatchesReferenceForEveryMetricAndOddSizes) {
       ASSERT_EQ(truth->count(), queries.size());
       for (size_t i = 0; i < queries.size(); ++i) {
         const auto row = truth->Row(i);
-        EXPECT_EQ(std::vector<int32_t>(row.begin(), row.end()), Naive(base, queries[i], metric, 10))
+        EXPECT_EQ(std::vector<int32_t>(row.begin(), row.end()),
+                  BruteForce(base, queries[i], metric, 10))
             << MetricName(metric) << " query " << i;
       }
     }
