@@ -71,7 +71,8 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
     principal->rights.global = access;
     return OkStatus();
   };
-  // Ignoring a named key would show a tenant all points, if one node lacks its configuration.
+  // Always check a named key. Otherwise a node that has no API key configured would give a tenant
+  // access to all points.
   const bool is_named_key = credential.starts_with(kApiKeySecretPrefix);
   if (!requires_credentials() && !is_named_key) {
     principal->is_anonymous = true;
@@ -93,7 +94,7 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
   return OkStatus();
 }
 
-// The time of the lookup depends only on the hash, which tells an attacker nothing about a secret.
+// The time of the lookup depends only on the hash, so it does not leak the secret.
 Status AccessControl::IdentifyNamedKey(const std::string& hash, Principal* principal) {
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, options_.gateway->KeyMap());
   const auto found = map->api_keys.find(hash);

@@ -28,7 +28,7 @@ struct AccessControlOptions {
   std::string read_only_api_key = {};
 };
 
-// What a front end knows about a request before it reads the body.
+// The request data that is available before the body is read.
 struct RequestHead {
   std::string_view api_key;        // The `api-key` header, which takes precedence.
   std::string_view authorization;  // The `Authorization` header.
@@ -39,9 +39,9 @@ struct RequestHead {
 // Whether the reason is UNAUTHENTICATED, PERMISSION_DENIED or RATE_LIMITED.
 bool IsDenial(const Status& status);
 
-// Authenticates client requests. Front ends have no other way to the gateway than the Session that
-// this returns, so none can forget to authorize a request (docs/adr/0062). Thread-safe. Must
-// outlive all gateway calls that its sessions have started.
+// Authenticates client requests. Front ends can reach the gateway only through the returned
+// Session, so they cannot skip authorization (docs/adr/0062). Thread-safe. Must outlive all gateway
+// calls that its sessions have started.
 class AccessControl {
  public:
   explicit AccessControl(AccessControlOptions options);

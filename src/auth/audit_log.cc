@@ -21,7 +21,7 @@ namespace {
 constexpr int kDenialsPerSecondMax = 30;  // Per reason.
 constexpr size_t kAuditFieldBytesMax = 1'024;
 
-// A client may send a named key's secret where its name belongs, typically to revoke it.
+// A client may mistakenly send a named key's secret instead of its name, typically to revoke it.
 void MaskSecrets(std::string* text) {
   constexpr size_t kSecretDigitsMin = 32;
   constexpr std::string_view kPrefix = kApiKeySecretPrefix;
@@ -67,8 +67,8 @@ AuditLog::~AuditLog() {
 void AuditLog::RecordDenial(const Event& event, const Status& cause) {
   const TimePoint now = clock_.Now();
   MutexLock lock(mutex_);
-  if (now >= second_ends_) {
-    second_ends_ = now + std::chrono::seconds(1);
+  if (now >= window_end_) {
+    window_end_ = now + std::chrono::seconds(1);
     denial_counts_.clear();
   }
   int& count = denial_counts_[ReasonOf(cause)];

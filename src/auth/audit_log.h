@@ -13,9 +13,10 @@
 
 namespace vectron::auth {
 
-// Records denials and administrative changes, one JSON object per line. Anybody can cause a denial,
-// so their rate is bounded, and the next record counts those that were dropped. Each reason has its
-// own bound, so a flood without credentials cannot hide what a key attempts. Thread-safe.
+// Records denials and administrative changes, one JSON object per line. Any client can cause a
+// denial, so denial records are rate-limited, and the next record reports how many were dropped.
+// Each reason has its own limit, so an unauthenticated flood cannot hide the denials of
+// authenticated clients. Thread-safe.
 class AuditLog {
  public:
   struct Event {
@@ -43,7 +44,7 @@ class AuditLog {
   const Clock& clock_;
 
   Mutex mutex_;
-  TimePoint second_ends_ ABSL_GUARDED_BY(mutex_);
+  TimePoint window_end_ ABSL_GUARDED_BY(mutex_);
   std::map<Reason, int> denial_counts_ ABSL_GUARDED_BY(mutex_);  // In the current second.
   uint64_t dropped_count_ ABSL_GUARDED_BY(mutex_) = 0;
 };

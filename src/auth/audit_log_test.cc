@@ -15,7 +15,7 @@ namespace {
 
 class AuditLogTest : public ::testing::Test {
  protected:
-  struct StoppedClock final : Clock {
+  struct FixedClock final : Clock {
     TimePoint Now() const override { return {}; }
     int64_t WallTimeMs() const override { return 0; }
   };
@@ -24,11 +24,11 @@ class AuditLogTest : public ::testing::Test {
 
   vectron::testing::TempDir dir_;
   const std::string path_ = dir_.Join("audit.log");
-  StoppedClock clock_;
+  FixedClock clock_;
   const std::unique_ptr<AuditLog> log_ = AuditLog::Open(path_, &clock_).value();
 };
 
-TEST_F(AuditLogTest, FloodWithoutCredentialsIsBoundedAndHidesNoOtherDenial) {
+TEST_F(AuditLogTest, RateLimitsDenialsPerReason) {
   for (int i = 0; i < 1'000; ++i) log_->RecordDenial({}, MakeError(Reason::kUnauthenticated, "no"));
   log_->RecordDenial({"key:app", "", "", ""}, MakeError(Reason::kPermissionDenied, "no"));
   const std::string text = Text();

@@ -26,7 +26,7 @@ StatusOr<std::string> DecodeJwt(std::string_view token, std::string_view secret)
                                reinterpret_cast<const unsigned char*>(secret.data()),
                                static_cast<int>(secret.size()));
   const std::unique_ptr<jwt_t, decltype(&jwt_free)> jwt(decoded, &jwt_free);
-  // A token that claims RS256 leaves errors behind, and this thread also serves TLS connections.
+  // An RS256 token leaves errors in this thread's OpenSSL error queue, which TLS connections share.
   ERR_clear_error();
   // The token names its own algorithm, so an attacker chooses it.
   if (error != 0 || jwt_get_alg(jwt.get()) != JWT_ALG_HS256) {
@@ -78,7 +78,7 @@ Status ReadCollectionAccess(Claim entry, Principal* principal) {
   if (!principal->rights.collections.emplace(name, access).second) {
     return InvalidArgument(fmt::format("'access' lists the collection '{}' twice", name));
   }
-  if (level == "rw") principal->indexable.emplace(name);
+  if (level == "rw") principal->indexable_collections.emplace(name);
   return OkStatus();
 }
 
@@ -102,10 +102,11 @@ StatusOr<std::pair<std::string, FilterValue>> ReadKeyAndValue(Claim pair) {
   std::string_view key;
   Claim value;
   if (pair["key"].get(key) == simdjson::SUCCESS && pair["value"].get(value) == simdjson::SUCCESS) {
-    const auto with = [key](FilterValue read) { return std::pair(std::string(key), read); };
-    if (std::string_view text; value.get(text) == simdjson::SUCCESS) return with(std::string(text));
-    if (int64_t number = 0; value.get(number) == simdjson::SUCCESS) return with(number);
-    if (bool flag = false; value.get(flag) == simdjson::SUCCESS) return with(flag);
+    const auto with_key = [key](FilterValue read) { return std::pair(std::string(key), read); };
+    if (std::string_view text; value.get(text) == simdjson::SUCCESS)
+      return with_key(std::string(text));
+    if (int64_t number = 0; value.get(number) == simdjson::SUCCESS) return with_key(number);
+    if (bool flag = false; value.get(flag) == simdjson::SUCCESS) return with_key(flag);
   }
   return InvalidArgument("expected a 'key' and a string, integer or boolean 'value'");
 }
@@ -133,8 +134,8 @@ Status ReadTenant(Claim claim, Principal* principal) {
   tenant.field = pair.first;
   if (const auto* text = std::get_if<std::string>(&pair.second)) tenant.value = *text;
   if (const auto* number = std::get_if<int64_t>(&pair.second)) tenant.value = *number;
-  principal->indexable.clear();
-  // The rules are those of a named key. A boolean leaves the value empty, which they reject.
+  principal->indexable_collections.clear();
+  // Validate it like a named key. A boolean leaves the value empty, which validation rejects.
   return ValidateApiKey({.name = "jwt",
                          .secret_hash = std::string(kApiKeyHashBytes, '\0'),
                          .rights = principal->rights});
@@ -165,7 +166,7 @@ StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret, int
     if (!required_point.ok()) return Annotate(required_point.status(), "value_exists");
     principal.required_point = *std::move(required_point);
   }
-  // A null tenant is an error, because it is more likely a bug in the issuer than its intent.
+  // A null tenant is rejected, because it probably indicates a bug in the issuer.
   if (claims["tenant"].get(claim) == simdjson::SUCCESS) {
     VECTRON_RETURN_IF_ERROR(Annotate(ReadTenant(claim, &principal), "tenant"));
   }

@@ -41,7 +41,7 @@ TEST(JwtTest, ConvertsTheClaims) {
   EXPECT_EQ(principal->AccessTo("b"), Access::kWrite);
   EXPECT_EQ(principal->AccessTo("c"), Access::kWrite);
   EXPECT_EQ(principal->AccessTo("d"), Access::kNone);
-  EXPECT_THAT(principal->indexable, ::testing::ElementsAre("b"));
+  EXPECT_THAT(principal->indexable_collections, ::testing::ElementsAre("b"));
   EXPECT_EQ(principal->required_point.value().collection, "users");
 }
 
@@ -71,7 +71,7 @@ TEST(JwtTest, RejectsForgedTokens) {
   }
 }
 
-TEST(JwtTest, RejectsClaimsThatItCannotHonor) {
+TEST(JwtTest, RejectsInvalidAndUnsupportedClaims) {
   for (const char* claims : {
            "[]",
            R"({"exp":1000})",

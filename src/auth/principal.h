@@ -10,13 +10,13 @@
 
 namespace vectron::auth {
 
-// Who sent a request, and what they may do. The default value may do nothing.
+// The identity and rights of a request's sender. The default value has no rights.
 struct Principal {
   std::string name;  // For the audit log. Never a secret.
   Rights rights = {};
   bool is_anonymous = false;  // The rights last only while the node needs no credentials.
   // Collections whose payload indexes may be changed without manage access.
-  std::set<std::string> indexable = {};
+  std::set<std::string> indexable_collections = {};
   // If set, the credential is valid only while a point in `collection` matches `filter`.
   struct RequiredPoint {
     std::string collection;
@@ -24,7 +24,7 @@ struct Principal {
   };
   std::optional<RequiredPoint> required_point = std::nullopt;
 
-  // `collection` is a collection's own name. An alias grants nothing.
+  // `collection` must be the resolved name. Rights are never granted by alias.
   Access AccessTo(const std::string& collection) const {
     const auto found = rights.collections.find(collection);
     return found == rights.collections.end() ? rights.global

@@ -9,8 +9,8 @@
 
 namespace vectron::auth {
 
-Status RateLimiter::Admit(const std::string& bucket, uint64_t per_minute, std::string_view what,
-                          TimePoint now) {
+Status RateLimiter::Admit(const std::string& bucket, uint64_t per_minute,
+                          std::string_view limit_name, TimePoint now) {
   VECTRON_CHECK(per_minute > 0);
   constexpr Duration kWindow = std::chrono::minutes(1);
   const Duration cost(static_cast<int64_t>(static_cast<uint64_t>(kWindow.count()) / per_minute));
@@ -29,7 +29,7 @@ Status RateLimiter::Admit(const std::string& bucket, uint64_t per_minute, std::s
       std::chrono::ceil<std::chrono::milliseconds>(next - now - kWindow).count();
   return MakeError(
       Reason::kRateLimited,
-      fmt::format("{} is {} requests per minute; retry in {} ms", what, per_minute, wait_ms),
+      fmt::format("{} is {} requests per minute; retry in {} ms", limit_name, per_minute, wait_ms),
       {{"retry_after_ms", std::to_string(wait_ms)}});
 }
 

@@ -17,8 +17,8 @@ namespace vectron::auth {
 class RateLimiter {
  public:
   // Takes one token from `bucket`, or returns RATE_LIMITED with the detail "retry_after_ms".
-  // Requires `per_minute` > 0. `what` names the limit in the error.
-  Status Admit(const std::string& bucket, uint64_t per_minute, std::string_view what,
+  // Requires `per_minute` > 0. `limit_name` names the limit in the error.
+  Status Admit(const std::string& bucket, uint64_t per_minute, std::string_view limit_name,
                TimePoint now);
 
  private:

@@ -10,7 +10,7 @@ namespace {
 
 using std::chrono::seconds;
 
-TEST(RateLimiterTest, AllowsOneMinutesWorthAndThenRefillsEvenly) {
+TEST(RateLimiterTest, AllowsBurstThenRefillsEvenly) {
   RateLimiter limiter;
   const TimePoint start{seconds(1'000)};
   for (int i = 0; i < 6; ++i) ASSERT_TRUE(limiter.Admit("a", 6, "the limit", start).ok());

@@ -20,7 +20,7 @@ using gateway::RequestOptions;
 
 namespace {
 
-Status Unconfirmed() {
+Status ValueExistsError() {
   return MakeError(Reason::kUnauthenticated, "invalid JWT: no point matches 'value_exists'");
 }
 
@@ -34,18 +34,18 @@ size_t RequiredChangeCount(const WriteOp& op) {
   return is_unconditional ? gateway::DeduplicateIds(gateway::IdsOf(op)).size() : 0;
 }
 
-// A shard skips the points that fail the tenant's condition. The client must not take that for
-// success.
-Callback<gateway::WriteReport> ReportingForeignIds(size_t required_count,
+// A shard skips the points that fail the tenant's condition. Report that as PERMISSION_DENIED
+// instead of success.
+Callback<gateway::WriteReport> FailOnSkippedPoints(size_t required_count,
                                                    Callback<gateway::WriteReport> done) {
   return [required_count, done = std::move(done)](StatusOr<gateway::WriteReport> report) mutable {
     if (!report.ok() || !report->status.ok() || report->changed_count >= required_count) {
       return done(std::move(report));
     }
-    const Status denial =
-        MakeError(Reason::kPermissionDenied,
-                  fmt::format("{} of the ids are in use by points that are not this tenant's",
-                              required_count - report->changed_count));
+    const Status denial = MakeError(
+        Reason::kPermissionDenied,
+        fmt::format("{} of the ids are in use by points that do not belong to this tenant",
+                    required_count - report->changed_count));
     if (report->changed_count == 0) return done(denial);
     report->status =
         gateway::PartialWriteError(denial, "the other points were written", report->changed_count);
@@ -59,15 +59,15 @@ Session::Session(AccessControl* control, Principal principal, const RequestHead&
     : control_(*control),
       gateway_(*control->options_.gateway),
       principal_(std::move(principal)),
-      is_confirmed_(!principal_.required_point.has_value()) {
+      is_authenticated_(!principal_.required_point.has_value()) {
   if (principal_.rights.tenant.has_value()) tenant_.emplace(*principal_.rights.tenant);
   if (control_.options_.audit == nullptr) return;
   operation_ = head.operation;
   peer_ = head.peer;
 }
 
-void Session::Confirm(Deadline deadline, absl::AnyInvocable<void(Status)> done) {
-  if (is_confirmed()) return done(OkStatus());
+void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done) {
+  if (is_authenticated()) return done(OkStatus());
   // The origin exempts the read from strict mode.
   gateway_.Scroll(
       principal_.required_point->collection,
@@ -77,9 +77,9 @@ void Session::Confirm(Deadline deadline, absl::AnyInvocable<void(Status)> done) 
        done = std::move(done)](const StatusOr<gateway::RecordsReport>& page) mutable {
         Status status = page.status();
         if (page.ok() ? page->records.empty() : ReasonOf(status) == Reason::kCollectionNotFound) {
-          status = Unconfirmed();
+          status = ValueExistsError();
         }
-        self->is_confirmed_ = status.ok();
+        self->is_authenticated_ = status.ok();
         self->RecordDenial("", status);
         done(std::move(status));
       });
@@ -91,7 +91,7 @@ Status Session::CheckIdentity() const {
   if (principal_.is_anonymous && control_.requires_credentials()) {
     return MakeError(Reason::kUnauthenticated, "the request needs an API key");
   }
-  return is_confirmed() ? OkStatus() : Unconfirmed();
+  return is_authenticated() ? OkStatus() : ValueExistsError();
 }
 
 Status Session::CheckGlobal(Access access) const {
@@ -114,7 +114,8 @@ Status Session::CheckChange(const cluster::ClusterChange& change) const {
     return Check(Access::kManage, name, name);
   };
   if (const auto* index = std::get_if<cluster::SetPayloadIndex>(&change)) {
-    const bool is_granted = is_confirmed() && principal_.indexable.contains(index->collection);
+    const bool is_granted =
+        is_authenticated() && principal_.indexable_collections.contains(index->collection);
     return is_granted ? OkStatus() : manage(index->collection);
   }
   if (const auto* settings = std::get_if<cluster::ChangeSettings>(&change)) {
@@ -124,7 +125,8 @@ Status Session::CheckChange(const cluster::ClusterChange& change) const {
   return CheckGlobal(Access::kManage);
 }
 
-// A missing collection is judged by its name, so a denial does not reveal whether it exists.
+// A missing collection is authorized by the requested name, so a denial does not reveal whether it
+// exists.
 Status Session::Guard::Admit(const std::string& name, const cluster::CollectionInfo* info) {
   VECTRON_RETURN_IF_ERROR(
       session_.Check(access_, info != nullptr ? info->config.name : name, name));
@@ -135,7 +137,7 @@ Status Session::Throttle(Access access, const cluster::CollectionInfo& info) {
   if (info.attributes.strict_mode.empty()) return OkStatus();
   MutexLock lock(mutex_);
   const std::pair<CollectionId, Access> counted(info.id, access);
-  if (std::count(throttled_.begin(), throttled_.end(), counted) > 0) return OkStatus();
+  if (std::count(counted_limits_.begin(), counted_limits_.end(), counted) > 0) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const gateway::StrictMode mode,
                            gateway::ParseStrictMode(info.attributes.strict_mode));
   const std::optional<uint64_t>& limit =
@@ -146,7 +148,7 @@ Status Session::Throttle(Access access, const cluster::CollectionInfo& info) {
         fmt::format("the collection's {} rate limit", AccessName(access)),
         control_.options_.clock->Now()));
   }
-  throttled_.push_back(counted);
+  counted_limits_.push_back(counted);
   return OkStatus();
 }
 
@@ -157,14 +159,14 @@ Status Session::RequireGlobal(Access access) {
 }
 
 template <typename T>
-void Session::Protect(Access access, const std::string& collection, RequestOptions* options,
-                      Callback<T>* done) {
+void Session::AttachGuard(Access access, const std::string& collection, RequestOptions* options,
+                          Callback<T>* done) {
   // The reads that select the points of a write are part of that write.
   const bool is_write =
       access == Access::kWrite || options->origin == RequestOptions::Origin::kFilteredWrite;
   options->guard = {shared_from_this(), is_write ? &write_guard_ : &read_guard_};
   if (tenant_.has_value()) options->stages = this;
-  *done = AuditingDenial(collection, std::move(*done));
+  *done = WithDenialAudit(collection, std::move(*done));
 }
 
 FilterRef Session::Restrict(FilterRef filter) const {
@@ -187,7 +189,7 @@ void Session::RecordChange(std::string_view subject, const Status& outcome) {
 }
 
 template <typename T>
-Callback<T> Session::AuditingDenial(std::string subject, Callback<T> done) {
+Callback<T> Session::WithDenialAudit(std::string subject, Callback<T> done) {
   return [self = shared_from_this(), subject = std::move(subject),
           done = std::move(done)](StatusOr<T> result) mutable {
     self->RecordDenial(subject, result.status());
@@ -199,7 +201,7 @@ Callback<T> Session::AuditingDenial(std::string subject, Callback<T> done) {
 }
 
 template <typename T>
-Callback<T> Session::AuditingChange(std::string subject, Callback<T> done) {
+Callback<T> Session::WithChangeAudit(std::string subject, Callback<T> done) {
   return [self = shared_from_this(), subject = std::move(subject),
           done = std::move(done)](StatusOr<T> result) mutable {
     self->RecordChange(subject, result.status());
@@ -212,13 +214,13 @@ Callback<T> Session::AuditingChange(std::string subject, Callback<T> done) {
 void Session::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
                                Callback<cluster::CollectionInfo> done) {
   const std::string name = settings.config.name;
-  done = AuditingChange("create collection " + name, std::move(done));
+  done = WithChangeAudit("create collection " + name, std::move(done));
   if (Status status = Check(Access::kManage, name, name); !status.ok()) return done(status);
   gateway_.CreateCollection(std::move(settings), deadline, std::move(done));
 }
 
 void Session::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
-  done = AuditingChange("drop collection " + name, std::move(done));
+  done = WithChangeAudit("drop collection " + name, std::move(done));
   if (Status status = Check(Access::kManage, name, name); !status.ok()) return done(status);
   gateway_.DropCollection(std::move(name), deadline, std::move(done));
 }
@@ -243,8 +245,8 @@ void Session::GetCollection(std::string name, Deadline deadline,
   if (Check(Access::kRead, name, name).ok()) {
     return Describe(std::move(name), deadline, std::move(done));
   }
-  // The name may be an alias. Resolve it first, so that an unauthorized caller can neither make
-  // all shards work nor see their errors.
+  // The name may be an alias. Resolve it first, so that an unauthorized caller can neither put load
+  // on all shards nor see their errors.
   FindCollection(name, {.deadline = deadline},
                  [self = shared_from_this(), name, deadline,
                   done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
@@ -256,7 +258,7 @@ void Session::GetCollection(std::string name, Deadline deadline,
 void Session::Describe(std::string name, Deadline deadline,
                        Callback<gateway::CollectionReport> done) {
   auto authorize = [self = shared_from_this(), name, deadline,
-                    done = AuditingDenial(name, std::move(done))](
+                    done = WithDenialAudit(name, std::move(done))](
                        StatusOr<gateway::CollectionReport> report) mutable {
     if (report.ok() || ReasonOf(report.status()) == Reason::kCollectionNotFound) {
       const Status status =
@@ -264,14 +266,14 @@ void Session::Describe(std::string name, Deadline deadline,
       if (!status.ok()) return done(status);
     }
     if (!report.ok() || !self->tenant_.has_value()) return done(std::move(report));
-    self->CountOwnPoints(*std::move(report), deadline, std::move(done));
+    self->CountTenantPoints(*std::move(report), deadline, std::move(done));
   };
   gateway_.GetCollection(std::move(name), deadline, std::move(authorize));
 }
 
-// Replaces the statistics, which cover all tenants.
-void Session::CountOwnPoints(gateway::CollectionReport report, Deadline deadline,
-                             Callback<gateway::CollectionReport> done) {
+// Replaces the statistics, which cover all tenants, with this tenant's point count.
+void Session::CountTenantPoints(gateway::CollectionReport report, Deadline deadline,
+                                Callback<gateway::CollectionReport> done) {
   std::string name = report.info.config.name;
   RequestOptions options{
       .deadline = deadline, .origin = RequestOptions::Origin::kQuery, .catalog = report.catalog};
@@ -286,7 +288,7 @@ void Session::CountOwnPoints(gateway::CollectionReport report, Deadline deadline
 
 void Session::FindCollection(std::string name, RequestOptions options,
                              Callback<cluster::CollectionInfo> done) {
-  Protect(Access::kRead, name, &options, &done);
+  AttachGuard(Access::kRead, name, &options, &done);
   gateway_.FindCollection(std::move(name), std::move(options), std::move(done));
 }
 
@@ -294,8 +296,8 @@ void Session::FindCollection(std::string name, RequestOptions options,
 
 void Session::Write(std::string collection, WriteOp op, RequestOptions options,
                     Callback<gateway::WriteReport> done) {
-  Protect(Access::kWrite, collection, &options, &done);
-  // The guard would deny this too, but only after asking placement what the name means.
+  AttachGuard(Access::kWrite, collection, &options, &done);
+  // The guard would deny this too, but only after resolving the name through placement.
   if (principal_.HighestAccess() < Access::kWrite) {
     return done(Check(Access::kWrite, collection, collection));
   }
@@ -308,7 +310,7 @@ void Session::Write(std::string collection, WriteOp op, RequestOptions options,
 void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions options,
                             Callback<gateway::WriteReport> done) {
   const size_t required_count = RequiredChangeCount(op);
-  if (Status status = tenant_->Confine(&op); !status.ok()) return done(status);
+  if (Status status = tenant_->RestrictWrite(&op); !status.ok()) return done(status);
   const bool has_condition =
       std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
   // With versions, this is a page of a write by filter. Its ids come from this session's Scroll,
@@ -316,18 +318,18 @@ void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions o
   if (!has_condition && options.versions == nullptr) {
     const std::vector<PointId> ids = gateway::IdsOf(op);
     if (!ids.empty()) {
-      return WriteOwnPoints(std::move(collection), std::move(op), ids, std::move(options),
-                            std::move(done));
+      return WriteTenantPoints(std::move(collection), std::move(op), ids, std::move(options),
+                               std::move(done));
     }
   }
   gateway_.Write(std::move(collection), std::move(op), std::move(options),
-                 ReportingForeignIds(required_count, std::move(done)));
+                 FailOnSkippedPoints(required_count, std::move(done)));
 }
 
 // Runs a write by id as a write by filter. Other tenants' points behave like missing ones: a delete
 // ignores them, and the other operations fail.
-void Session::WriteOwnPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
-                             RequestOptions options, Callback<gateway::WriteReport> done) {
+void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
+                                RequestOptions options, Callback<gateway::WriteReport> done) {
   if (options.write_session.session != 0) {
     return done(InvalidArgument(
         "a tenant credential can use a write session only to upsert points or update vectors"));
@@ -355,7 +357,7 @@ void Session::WriteOwnPoints(std::string collection, WriteOp op, const std::vect
 
 void Session::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
                      RequestOptions options, Callback<gateway::SearchReport> done) {
-  Protect(Access::kRead, collection, &options, &done);
+  AttachGuard(Access::kRead, collection, &options, &done);
   for (SearchQuery& query : queries) query.filter = Restrict(std::move(query.filter));
   gateway_.Search(std::move(collection), std::move(queries), std::move(select), std::move(options),
                   std::move(done));
@@ -363,14 +365,14 @@ void Session::Search(std::string collection, std::vector<SearchQuery> queries, S
 
 void Session::Get(std::string collection, std::vector<PointId> ids, Select select,
                   RequestOptions options, Callback<gateway::RecordsReport> done) {
-  Protect(Access::kRead, collection, &options, &done);
+  AttachGuard(Access::kRead, collection, &options, &done);
   if (!tenant_.has_value()) {
     return gateway_.Get(std::move(collection), std::move(ids), std::move(select),
                         std::move(options), std::move(done));
   }
   if (ids.size() < 2 || !select.anything() || options.origin != RequestOptions::Origin::kClient) {
-    return GetOwnPoints(std::move(collection), std::move(ids), std::move(select),
-                        std::move(options), std::move(done));
+    return GetTenantPoints(std::move(collection), std::move(ids), std::move(select),
+                           std::move(options), std::move(done));
   }
   // Find the tenant's ids first. Otherwise, it could pad the response with its own points until the
   // size limit reveals the length of any field of another tenant's point.
@@ -380,28 +382,28 @@ void Session::Get(std::string collection, std::vector<PointId> ids, Select selec
     std::vector<PointId> found;
     for (const Record& record : own->records) found.push_back(record.id);
     options.must_offload = true;
-    self->GetOwnPoints(std::move(collection), std::move(found), std::move(select),
-                       std::move(options), std::move(done));
+    self->GetTenantPoints(std::move(collection), std::move(found), std::move(select),
+                          std::move(options), std::move(done));
   };
-  GetOwnPoints(std::move(collection), std::move(ids), {}, std::move(options), std::move(fetch));
+  GetTenantPoints(std::move(collection), std::move(ids), {}, std::move(options), std::move(fetch));
 }
 
-void Session::GetOwnPoints(std::string collection, std::vector<PointId> ids, Select select,
-                           RequestOptions options, Callback<gateway::RecordsReport> done) {
-  auto drop_foreign = [self = shared_from_this(), select,
-                       done = std::move(done)](StatusOr<gateway::RecordsReport> report) mutable {
+void Session::GetTenantPoints(std::string collection, std::vector<PointId> ids, Select select,
+                              RequestOptions options, Callback<gateway::RecordsReport> done) {
+  auto drop_other_tenants = [self = shared_from_this(), select, done = std::move(done)](
+                                StatusOr<gateway::RecordsReport> report) mutable {
     const Status status =
-        report.ok() ? self->tenant_->DropForeign(select, &report->records) : report.status();
+        report.ok() ? self->tenant_->DropOtherTenants(select, &report->records) : report.status();
     status.ok() ? done(std::move(report)) : done(status);
   };
-  gateway_.Get(std::move(collection), std::move(ids), tenant_->Widen(std::move(select)),
-               std::move(options), std::move(drop_foreign));
+  gateway_.Get(std::move(collection), std::move(ids), tenant_->WithTenantField(std::move(select)),
+               std::move(options), std::move(drop_other_tenants));
 }
 
 void Session::Scroll(std::string collection, ScrollQuery query, Select select,
                      RequestOptions options, Callback<gateway::RecordsReport> done) {
-  Protect(Access::kRead, collection, &options, &done);
-  if (tenant_.has_value() && !query.id_set.empty()) return done(IdSetsAreShared());
+  AttachGuard(Access::kRead, collection, &options, &done);
+  if (tenant_.has_value() && !query.id_set.empty()) return done(IdSetAccessDenied());
   query.filter = Restrict(std::move(query.filter));
   gateway_.Scroll(std::move(collection), std::move(query), std::move(select), std::move(options),
                   std::move(done));
@@ -409,41 +411,41 @@ void Session::Scroll(std::string collection, ScrollQuery query, Select select,
 
 void Session::Count(std::string collection, FilterRef filter, RequestOptions options,
                     Callback<gateway::CountReport> done) {
-  Protect(Access::kRead, collection, &options, &done);
+  AttachGuard(Access::kRead, collection, &options, &done);
   gateway_.Count(std::move(collection), Restrict(std::move(filter)), std::move(options),
                  std::move(done));
 }
 
 void Session::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                         Callback<gateway::AggregationReport> done) {
-  Protect(Access::kRead, collection, &options, &done);
+  AttachGuard(Access::kRead, collection, &options, &done);
   if (tenant_.has_value() && std::holds_alternative<IdSetAggregation>(query.spec)) {
-    return done(IdSetsAreShared());
+    return done(IdSetAccessDenied());
   }
   query.filter = Restrict(std::move(query.filter));
   gateway_.Aggregate(std::move(collection), std::move(query), std::move(options), std::move(done));
 }
 
-// A query reads only through the five methods above and FindCollection. For a tenant, Protect makes
-// the gateway call them on this session, so the next three need no rewriting.
+// A query reads only through the five methods above and FindCollection. For a tenant, AttachGuard
+// makes the gateway call them on this session, so the next three need no rewriting.
 
 void Session::Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
                     RequestOptions options, Callback<gateway::SearchReport> done) {
-  Protect(Access::kRead, collection, &options, &done);
+  AttachGuard(Access::kRead, collection, &options, &done);
   gateway_.Query(std::move(collection), std::move(queries), std::move(select), std::move(options),
                  std::move(done));
 }
 
 void Session::QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
                           RequestOptions options, Callback<gateway::GroupsReport> done) {
-  Protect(Access::kRead, collection, &options, &done);
+  AttachGuard(Access::kRead, collection, &options, &done);
   gateway_.QueryGroups(std::move(collection), std::move(query), std::move(select),
                        std::move(options), std::move(done));
 }
 
 void Session::QueryMatrix(std::string collection, gateway::MatrixQuery query,
                           RequestOptions options, Callback<gateway::Matrix> done) {
-  Protect(Access::kRead, collection, &options, &done);
+  AttachGuard(Access::kRead, collection, &options, &done);
   gateway_.QueryMatrix(std::move(collection), std::move(query), std::move(options),
                        std::move(done));
 }
@@ -473,7 +475,7 @@ void Session::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
 
 void Session::SubmitChange(cluster::ClusterChange change, Deadline deadline,
                            Callback<uint64_t> done) {
-  done = AuditingChange(DescribeChange(change), std::move(done));
+  done = WithChangeAudit(DescribeChange(change), std::move(done));
   if (Status status = CheckChange(change); !status.ok()) return done(status);
   gateway_.ChangeCluster(std::move(change), deadline, std::move(done));
 }
@@ -486,8 +488,8 @@ void Session::VerifyShard(std::string collection, ShardId shard, RequestOptions 
 
 void Session::CompactShard(std::string collection, ShardId shard, RequestOptions options,
                            Callback<gateway::CompactReport> done) {
-  done = AuditingChange(fmt::format("compact shard {} of {}", shard.value(), collection),
-                        std::move(done));
+  done = WithChangeAudit(fmt::format("compact shard {} of {}", shard.value(), collection),
+                         std::move(done));
   if (Status status = CheckGlobal(Access::kManage); !status.ok()) return done(status);
   gateway_.CompactShard(std::move(collection), shard, std::move(options), std::move(done));
 }

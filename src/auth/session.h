@@ -18,9 +18,9 @@
 
 namespace vectron::auth {
 
-// The gateway as one authenticated request sees it. All authorization rules are here. A call that
-// the principal may not make fails with PERMISSION_DENIED, and one that exceeds a collection's rate
-// limit with RATE_LIMITED. Listings and a tenant's reads omit what the principal may not see.
+// A Gateway wrapper that enforces all authorization rules for one authenticated request. A call
+// that the principal may not make fails with PERMISSION_DENIED, and one that exceeds a collection's
+// rate limit with RATE_LIMITED. Listings and a tenant's reads omit what the principal may not see.
 //
 // Thread-safe. Pending calls keep the session alive.
 class Session final : public gateway::Gateway, public std::enable_shared_from_this<Session> {
@@ -30,8 +30,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
 
   // Completes the authentication of a JWT with `value_exists`, which needs a read. Until that has
   // succeeded, everything is denied. For other credentials, calls `done` at once.
-  void Confirm(Deadline deadline, absl::AnyInvocable<void(Status)> done);
-  bool is_confirmed() const { return is_confirmed_.load(); }
+  void FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done);
+  bool is_authenticated() const { return is_authenticated_.load(); }
 
   // For operations that concern the whole cluster and bypass the gateway. A tenant has no such
   // access. Audits a denial.
@@ -100,25 +100,25 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
 
   // Prepares a call on points, which the gateway then authorizes through a Guard.
   template <typename T>
-  void Protect(Access access, const std::string& collection, gateway::RequestOptions* options,
-               Callback<T>* done);
-  // Return callbacks that audit a denial and, for AuditingChange, also any other outcome.
+  void AttachGuard(Access access, const std::string& collection, gateway::RequestOptions* options,
+                   Callback<T>* done);
+  // Return callbacks that audit a denial and, for WithChangeAudit, also any other outcome.
   template <typename T>
-  Callback<T> AuditingDenial(std::string subject, Callback<T> done);
+  Callback<T> WithDenialAudit(std::string subject, Callback<T> done);
   template <typename T>
-  Callback<T> AuditingChange(std::string subject, Callback<T> done);
+  Callback<T> WithChangeAudit(std::string subject, Callback<T> done);
   // Returns whether `status` is a denial. Audits only the first, since each stage reports it again.
   bool RecordDenial(std::string_view subject, const Status& status);
 
   void WriteAsTenant(std::string collection, WriteOp op, gateway::RequestOptions options,
                      Callback<gateway::WriteReport> done);
-  void WriteOwnPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
-                      gateway::RequestOptions options, Callback<gateway::WriteReport> done);
-  void GetOwnPoints(std::string collection, std::vector<PointId> ids, Select select,
-                    gateway::RequestOptions options, Callback<gateway::RecordsReport> done);
+  void WriteTenantPoints(std::string collection, WriteOp op, const std::vector<PointId>& ids,
+                         gateway::RequestOptions options, Callback<gateway::WriteReport> done);
+  void GetTenantPoints(std::string collection, std::vector<PointId> ids, Select select,
+                       gateway::RequestOptions options, Callback<gateway::RecordsReport> done);
   void Describe(std::string name, Deadline deadline, Callback<gateway::CollectionReport> done);
-  void CountOwnPoints(gateway::CollectionReport report, Deadline deadline,
-                      Callback<gateway::CollectionReport> done);
+  void CountTenantPoints(gateway::CollectionReport report, Deadline deadline,
+                         Callback<gateway::CollectionReport> done);
   void SubmitChange(cluster::ClusterChange change, Deadline deadline, Callback<uint64_t> done);
   FilterRef Restrict(FilterRef filter) const;
 
@@ -131,11 +131,11 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   Guard read_guard_{this, Access::kRead};
   Guard write_guard_{this, Access::kWrite};
 
-  std::atomic<bool> is_confirmed_;
+  std::atomic<bool> is_authenticated_;
   std::atomic<bool> was_denied_{false};
   Mutex mutex_;
   // The rate limits that have already counted this request.
-  std::vector<std::pair<CollectionId, Access>> throttled_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::pair<CollectionId, Access>> counted_limits_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::auth

@@ -31,7 +31,7 @@ bool IsTenantValue(simdjson::dom::element value, const TenantBinding& tenant) {
 
 }  // namespace
 
-Status IdSetsAreShared() {
+Status IdSetAccessDenied() {
   return MakeError(Reason::kPermissionDenied,
                    "a tenant credential cannot read or change id sets, which all tenants share");
 }
@@ -39,7 +39,7 @@ Status IdSetsAreShared() {
 TenantScope::TenantScope(TenantBinding tenant)
     : tenant_(std::move(tenant)), filter_(FilterOfTenant(tenant_)) {}
 
-Select TenantScope::Widen(Select select) const {
+Select TenantScope::WithTenantField(Select select) const {
   if (!select.payload) select.payload_include.clear();
   if (!select.payload || !select.payload_include.empty()) {
     select.payload_include.push_back({.steps = {{.key = tenant_.field}}});
@@ -49,7 +49,7 @@ Select TenantScope::Widen(Select select) const {
   return select;
 }
 
-Status TenantScope::DropForeign(const Select& select, std::vector<Record>* records) const {
+Status TenantScope::DropOtherTenants(const Select& select, std::vector<Record>* records) const {
   VECTRON_ASSIGN_OR_RETURN(const Filter filter, CompileFilter(filter_));
   std::vector<Record> own;
   for (Record& record : *records) {
@@ -62,32 +62,32 @@ Status TenantScope::DropForeign(const Select& select, std::vector<Record>* recor
   return OkStatus();
 }
 
-Status TenantScope::Confine(WriteOp* op) const {
+Status TenantScope::RestrictWrite(WriteOp* op) const {
   if (auto* clear = std::get_if<ClearPayload>(op)) {
     *op = OverwritePayload{std::move(clear->ids), ""};
   }
-  return std::visit([this](auto& body) { return ConfineOp(&body); }, *op);
+  return std::visit([this](auto& body) { return RestrictOp(&body); }, *op);
 }
 
-Status TenantScope::ConfineOp(UpsertPoints* op) const {
+Status TenantScope::RestrictOp(UpsertPoints* op) const {
   for (Point& point : op->points) {
-    const Status stamped = Stamp(&point.payload);
-    if (!stamped.ok()) return Annotate(stamped, fmt::format("point {}", point.id.ToString()));
+    const Status status = SetTenantField(&point.payload);
+    if (!status.ok()) return Annotate(status, fmt::format("point {}", point.id.ToString()));
   }
   op->condition = Restrict(std::move(op->condition));
   return OkStatus();
 }
 
-Status TenantScope::ConfineOp(UpdateVectors* op) const {
+Status TenantScope::RestrictOp(UpdateVectors* op) const {
   op->condition = Restrict(std::move(op->condition));
   return OkStatus();
 }
 
-Status TenantScope::ConfineOp(SetPayload* op) const {
+Status TenantScope::RestrictOp(SetPayload* op) const {
   return op->at.steps.empty() ? CheckPayload(op->payload) : CheckKey(op->at.steps.front().key);
 }
 
-Status TenantScope::ConfineOp(DeletePayloadKeys* op) const {
+Status TenantScope::RestrictOp(DeletePayloadKeys* op) const {
   for (const std::string& key : op->keys) VECTRON_RETURN_IF_ERROR(CheckKey(key));
   for (const PayloadPath& path : op->paths) {
     if (!path.steps.empty()) VECTRON_RETURN_IF_ERROR(CheckKey(path.steps.front().key));
@@ -95,7 +95,7 @@ Status TenantScope::ConfineOp(DeletePayloadKeys* op) const {
   return OkStatus();
 }
 
-Status TenantScope::ConfineOp(ChangeIdSet*) const { return IdSetsAreShared(); }
+Status TenantScope::RestrictOp(ChangeIdSet*) const { return IdSetAccessDenied(); }
 
 Status TenantScope::CheckPayload(std::string_view payload) const {
   if (payload.empty()) return OkStatus();
@@ -109,30 +109,30 @@ Status TenantScope::CheckPayload(std::string_view payload) const {
   constexpr size_t kMemberBytesMax = 16 << 10;
   simdjson::dom::parser parser(kMemberBytesMax);
   simdjson::dom::object members;
-  if (parser.parse(kept).get(members) != simdjson::SUCCESS) return FieldIsFixed();
+  if (parser.parse(kept).get(members) != simdjson::SUCCESS) return TenantFieldChangeDenied();
   // The key may occur more than once. An array would also give the point to other tenants.
   for (const simdjson::dom::key_value_pair member : members) {
-    if (!IsTenantValue(member.value, tenant_)) return FieldIsFixed();
+    if (!IsTenantValue(member.value, tenant_)) return TenantFieldChangeDenied();
   }
   return OkStatus();
 }
 
-Status TenantScope::Stamp(std::string* payload) const {
+Status TenantScope::SetTenantField(std::string* payload) const {
   VECTRON_RETURN_IF_ERROR(CheckPayload(*payload));
-  std::string stamp;
-  JsonWriter json(&stamp);
+  std::string tenant_json;
+  JsonWriter json(&tenant_json);
   json.Begin('{').Key(tenant_.field);
   std::visit([&json](const auto& value) { json.Value(value); }, tenant_.value);
   json.End('}');
-  VECTRON_ASSIGN_OR_RETURN(*payload, MergeJsonObjects(*payload, stamp));
+  VECTRON_ASSIGN_OR_RETURN(*payload, MergeJsonObjects(*payload, tenant_json));
   return OkStatus();
 }
 
 Status TenantScope::CheckKey(const std::string& key) const {
-  return key == tenant_.field ? FieldIsFixed() : OkStatus();
+  return key == tenant_.field ? TenantFieldChangeDenied() : OkStatus();
 }
 
-Status TenantScope::FieldIsFixed() const {
+Status TenantScope::TenantFieldChangeDenied() const {
   return MakeError(
       Reason::kPermissionDenied,
       fmt::format("a tenant credential cannot change the payload field '{}'", tenant_.field));

@@ -14,7 +14,7 @@ namespace {
 // Returns the payload that an upsert would store, or the reason of its rejection.
 std::string StoredPayload(const TenantBinding& tenant, std::string payload) {
   WriteOp op = UpsertPoints{.points = {{.id = PointId(1), .payload = std::move(payload)}}};
-  const Status status = TenantScope(tenant).Confine(&op);
+  const Status status = TenantScope(tenant).RestrictWrite(&op);
   if (!status.ok()) return std::string(ReasonName(ReasonOf(status)));
   return std::get<UpsertPoints>(op).points[0].payload;
 }
@@ -26,7 +26,7 @@ TEST(TenantScopeTest, SetsTheTenantField) {
   EXPECT_EQ(StoredPayload({"t", 7}, R"({"u":{"t":8}})"), R"({"u":{"t":8},"t":7})");
 }
 
-TEST(TenantScopeTest, RejectsEverySpellingOfAnotherTenant) {
+TEST(TenantScopeTest, RejectsEveryEncodingOfAnotherTenant) {
   for (const char* payload :
        {R"({"t":"b"})", R"({"t":null})", R"({"t":["a","b"]})", R"({"t":"a","t":"b"})",
         R"({"t":"b","t":"a"})", R"({"\u0074":"b"})"}) {
@@ -37,7 +37,7 @@ TEST(TenantScopeTest, RejectsEverySpellingOfAnotherTenant) {
 }
 
 TEST(TenantScopeTest, WorkOnAnotherTenantsPointDoesNotRevealItsPayload) {
-  const auto work_of_guess = [](const std::string& guess) {
+  const auto work_used_for = [](const std::string& guess) {
     const StatusOr<Filter> filter = CompileFilter(
         TenantScope({"t", "a"})
             .Restrict(AllOf(WithValueIn("secret", {FilterValue(guess)}), WithField("other"))));
@@ -48,16 +48,16 @@ TEST(TenantScopeTest, WorkOnAnotherTenantsPointDoesNotRevealItsPayload) {
     }
     return budget.work_used();
   };
-  EXPECT_GT(work_of_guess("x"), 0u);
-  EXPECT_EQ(work_of_guess("x"), work_of_guess("y"));
+  EXPECT_GT(work_used_for("x"), 0u);
+  EXPECT_EQ(work_used_for("x"), work_used_for("y"));
 }
 
-TEST(TenantScopeTest, DropsForeignRecordsAndThePayloadThatWasNotSelected) {
+TEST(TenantScopeTest, DropsOtherTenantsRecordsAndUnselectedPayload) {
   const TenantScope scope({"t", "a"});
   std::vector<Record> records = {{.id = PointId(1), .payload = R"({"t":"b"})"},
                                  {.id = PointId(2), .payload = R"({"t":"a"})"},
                                  {.id = PointId(3)}};
-  ASSERT_TRUE(scope.DropForeign({}, &records).ok());
+  ASSERT_TRUE(scope.DropOtherTenants({}, &records).ok());
   ASSERT_EQ(records.size(), 1u);
   EXPECT_EQ(records[0].id, PointId(2));
   EXPECT_EQ(records[0].payload, "");

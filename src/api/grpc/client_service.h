@@ -51,12 +51,12 @@ class ClientService : public net::Service {
       method(call);
     };
     const auto serve = [this, run](Call* call) {
-      if (SessionOf(call)->is_confirmed()) return run(call);
+      if (SessionOf(call)->is_authenticated()) return run(call);
       call->ForbidRunningInline();
-      SessionOf(call)->Confirm(call->DeadlineBy(*options_.clock),
-                               [call, run](const Status& status) {
-                                 status.ok() ? run(call) : call->Finish(net::ToGrpcStatus(status));
-                               });
+      SessionOf(call)->FinishAuthentication(
+          call->DeadlineBy(*options_.clock), [call, run](const Status& status) {
+            status.ok() ? run(call) : call->Finish(net::ToGrpcStatus(status));
+          });
     };
     AddUnary<Request, Response>(name, serve, parse, admit);
   }

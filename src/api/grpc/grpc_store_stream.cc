@@ -139,11 +139,13 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     const StatusOr<std::shared_ptr<auth::Session>> session =
         options_.access->Authenticate(RequestHeadOf(head()));
     if (!session.ok()) return OnStored(std::move(batch), session.status());
-    (*session)->Confirm(deadline_, [self = shared_from_this(), session = *session,
-                                    batch = std::move(batch)](const Status& status) mutable {
-      if (!status.ok()) return self->OnStored(std::move(batch), status);
-      self->Write(session.get(), std::move(batch));
-    });
+    (*session)->FinishAuthentication(deadline_,
+                                     [self = shared_from_this(), session = *session,
+                                      batch = std::move(batch)](const Status& status) mutable {
+                                       if (!status.ok())
+                                         return self->OnStored(std::move(batch), status);
+                                       self->Write(session.get(), std::move(batch));
+                                     });
   }
 
   void Write(auth::Session* session, std::unique_ptr<Batch> batch) {

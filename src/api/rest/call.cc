@@ -25,7 +25,7 @@ void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
   const bool is_large_report = (report != nullptr && report->bytes() > kInlineBytesMax) ||
                                (budget != nullptr && budget->work_used() > kInlineWorkMax);
   const bool is_large_request =
-      request().body.size() > kInlineBytesMax || request().inflated_bytes_max > 0;
+      request().body.size() > kInlineBytesMax || request().decompressed_bytes_max > 0;
   if (!is_large_report && !is_large_request) return exchange_->Run(std::move(step));
   // The allocator keeps a freed report in the arena of the search thread, where the encoded
   // response cannot reuse it. Without trimming the heap, a burst of large responses would double

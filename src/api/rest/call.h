@@ -60,7 +60,7 @@ class Call {
   // Adds a header to the response, whether it is a success or an error.
   void AddHeader(std::string name, std::string value);
   // Holds the memory charge of the decoded request until the call is destroyed.
-  void KeepCharged(std::shared_ptr<MemoryCharge> memory) { decoded_ = std::move(memory); }
+  void HoldMemoryCharge(std::shared_ptr<MemoryCharge> memory) { decoded_ = std::move(memory); }
 
  private:
   double SecondsSinceReceived() const;

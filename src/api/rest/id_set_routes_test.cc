@@ -12,8 +12,8 @@ class IdSetRoutesTest : public RestFixture {
  protected:
   void SetUp() override {
     RestFixture::SetUp();
-    CreateC();
-    UpsertFour();
+    CreateTestCollection();
+    UpsertFourPoints();
   }
   std::string CountIn(const std::string& name) {
     return Result("POST", "/collections/c/points/count",

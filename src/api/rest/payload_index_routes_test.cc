@@ -14,7 +14,7 @@ class PayloadIndexRoutesTest : public RestFixture {
  protected:
   void SetUp() override {
     RestFixture::SetUp();
-    CreateC();
+    CreateTestCollection();
   }
 
   static std::string Body(const std::string& field, const std::string& schema) {

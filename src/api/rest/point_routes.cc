@@ -119,7 +119,7 @@ void Facet(const RestContext& context, const CallPtr& call) {
         json.Begin('{').Key("hits").Begin('[');
         for (const auto& [value, count] : report.result.counts) {
           json.Begin('{').Key("value");
-          std::visit([&json](const auto& one) { json.Value(one); }, value);
+          std::visit([&json](const auto& facet_value) { json.Value(facet_value); }, value);
           json.Key("count").Value(count).End('}');
         }
         json.End(']').End('}');

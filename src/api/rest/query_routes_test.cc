@@ -14,8 +14,8 @@ class QueryRoutesTest : public RestFixture {
  protected:
   void SetUp() override {
     RestFixture::SetUp();
-    CreateC();
-    UpsertFour();
+    CreateTestCollection();
+    UpsertFourPoints();
   }
 
   std::string Query(std::string_view body) {

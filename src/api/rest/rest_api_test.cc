@@ -60,8 +60,8 @@ TEST_F(RestApiTest, RejectsUnknownPathsAndMethods) {
 }
 
 TEST_F(RestApiTest, AcceptsAbsoluteFormTargets) {
-  CreateC();
-  UpsertFour();
+  CreateTestCollection();
+  UpsertFourPoints();
   for (const std::string target :
        {"http://localhost/collections/c/points/1", "HTTP://a:1/collections/c/points/1?timeout=5",
         "https://[::1]:80/collections/c/points/1/"}) {
@@ -97,7 +97,7 @@ TEST_F(RestApiTest, AcceptsOnlyJsonBodies) {
 
 TEST_F(RestApiTest, CreatesListsAndDropsCollections) {
   EXPECT_EQ(Result("GET", "/collections"), R"({"collections":[]})");
-  CreateC();
+  CreateTestCollection();
   EXPECT_EQ(Error("PUT", "/collections/c", R"({"vectors":{"size":2,"distance":"Euclid"}})"),
             "409 collection 'c' exists");
   EXPECT_EQ(Result("PUT", "/collections/a%2Dz", R"({"vectors":{"size":3,"distance":"Dot"}})"),
@@ -212,8 +212,8 @@ TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
 }
 
 TEST_F(RestApiTest, PointsRoundTrip) {
-  CreateC();
-  UpsertFour();
+  CreateTestCollection();
+  UpsertFourPoints();
   EXPECT_EQ(Result("GET", "/collections/c/points/2"),
             R"({"id":2,"payload":{"n":2.50},"vector":[2,0]})");
   EXPECT_EQ(Result("GET", "/collections/c/points/550E8400E29B41D4A716446655440000"),
@@ -241,7 +241,7 @@ TEST_F(RestApiTest, PointsRoundTrip) {
 }
 
 TEST_F(RestApiTest, UpsertAcceptsBatchFormat) {
-  CreateC();
+  CreateTestCollection();
   Result("PUT", "/collections/c/points",
          R"({"batch":{"ids":[1,2],"vectors":[[1,0],[2,0]],"payloads":[{"a":1},null]}})");
   EXPECT_EQ(Result("POST", "/collections/c/points", R"({"ids":[1,2],"with_vector":true})"),
@@ -254,14 +254,14 @@ TEST_F(RestApiTest, UpsertAcceptsBatchFormat) {
 }
 
 TEST_F(RestApiTest, LastDuplicateIdWins) {
-  CreateC();
+  CreateTestCollection();
   Result("PUT", "/collections/c/points",
          R"({"points":[{"id":1,"vector":[1,0]},{"id":1,"vector":[5,0]}]})");
   EXPECT_EQ(Result("GET", "/collections/c/points/1"), R"({"id":1,"payload":{},"vector":[5,0]})");
 }
 
 TEST_F(RestApiTest, VectorsRoundTripExactly) {
-  CreateC();
+  CreateTestCollection();
   Result("PUT", "/collections/c/points",
          R"({"points":[{"id":1,"vector":[0.1,-0.0]},{"id":2,"vector":[1e-45,16777217]},
              {"id":3,"vector":[1.00000017881393432617187499,1e-60]}]})");
@@ -288,8 +288,8 @@ TEST_F(RestApiTest, SelectsNamedVectorsByName) {
 }
 
 TEST_F(RestApiTest, SearchesNearestFirst) {
-  CreateC();
-  UpsertFour();
+  CreateTestCollection();
+  UpsertFourPoints();
   EXPECT_EQ(Result("POST", "/collections/c/points/query",
                    R"({"query":[0,0],"limit":2,"with_payload":["n"]})"),
             R"({"points":[{"id":1,"version":1,"score":1,"payload":{"n":1}},)"
@@ -311,7 +311,7 @@ TEST_F(RestApiTest, SearchesNearestFirst) {
 }
 
 TEST_F(RestApiTest, ScoresBySimilarity) {
-  CreateC("Cosine");
+  CreateTestCollection("Cosine");
   Result("PUT", "/collections/c/points",
          R"({"points":[{"id":1,"vector":[3,4]},{"id":2,"vector":[0,2]}]})");
   EXPECT_EQ(Result("POST", "/collections/c/points/query",
@@ -321,8 +321,8 @@ TEST_F(RestApiTest, ScoresBySimilarity) {
 }
 
 TEST_F(RestApiTest, SearchesByPointId) {
-  CreateC();
-  UpsertFour();
+  CreateTestCollection();
+  UpsertFourPoints();
   EXPECT_EQ(Result("POST", "/collections/c/points/query", R"({"query":1,"limit":2})"),
             R"({"points":[{"id":2,"version":1,"score":1},{"id":3,"version":1,"score":2}]})");
   EXPECT_EQ(gateway_.last_queries().at(0).k, 3u);
@@ -336,7 +336,7 @@ TEST_F(RestApiTest, SearchesByPointId) {
 }
 
 TEST_F(RestApiTest, ForwardsSearchParameters) {
-  CreateC();
+  CreateTestCollection();
   Result("POST", "/collections/c/points/query?consistency=eventual&timeout=3",
          R"({"query":[0,0],"limit":7,"offset":5,"params":{"hnsw_ef":99,"exact":true,
              "quantization":{"rescore":true,"oversampling":2.0},"indexed_only":false},
@@ -351,7 +351,7 @@ TEST_F(RestApiTest, ForwardsSearchParameters) {
 }
 
 TEST_F(RestApiTest, ForwardsSearchAfterCursor) {
-  CreateC();
+  CreateTestCollection();
   Result("POST", "/collections/c/points/search",
          R"({"vector":[0,0],"limit":7,"after":{"score":0.1,"id":"doc-1"}})");
   const SearchQuery query = gateway_.last_queries().at(0);
@@ -362,7 +362,7 @@ TEST_F(RestApiTest, ForwardsSearchAfterCursor) {
 }
 
 TEST_F(RestApiTest, RejectsInvalidQueries) {
-  CreateC();
+  CreateTestCollection();
   const auto query = [&](std::string_view body) {
     return Error("POST", "/collections/c/points/query", body);
   };
@@ -392,8 +392,8 @@ TEST_F(RestApiTest, RejectsInvalidQueries) {
 }
 
 TEST_F(RestApiTest, ScrollsThroughAllPoints) {
-  CreateC();
-  UpsertFour();
+  CreateTestCollection();
+  UpsertFourPoints();
   EXPECT_EQ(Result("POST", "/collections/c/points/scroll", R"({"limit":2,"with_payload":false})"),
             R"({"points":[{"id":1},{"id":2}],"next_page_offset":3})");
   EXPECT_EQ(
@@ -410,7 +410,7 @@ TEST_F(RestApiTest, ScrollsThroughAllPoints) {
 }
 
 TEST_F(RestApiTest, ScrollsThroughGrpcOnlyStringIds) {
-  CreateC();
+  CreateTestCollection();
   UpsertPoints op;
   const std::vector<std::string> ids = {"7", "AAAAAAAA-0000-4000-8000-000000000000", "doc-\"1\"",
                                         "doc-2"};
@@ -440,8 +440,8 @@ TEST_F(RestApiTest, ScrollsThroughGrpcOnlyStringIds) {
 }
 
 TEST_F(RestApiTest, ChangesPayloads) {
-  CreateC();
-  UpsertFour();
+  CreateTestCollection();
+  UpsertFourPoints();
   Result("POST", "/collections/c/points/payload", R"({"payload":{"n":9,"x":[1]},"points":[1,2]})");
   EXPECT_THAT(Result("GET", "/collections/c/points/1"), HasSubstr(R"({"n":9,"tag":"a","x":[1]})"));
   Result("PUT", "/collections/c/points/payload", R"({"payload":{"y":true},"points":[2]})");
@@ -467,7 +467,7 @@ TEST_F(RestApiTest, ChangesPayloads) {
 }
 
 TEST_F(RestApiTest, RejectsInvalidPoints) {
-  CreateC();
+  CreateTestCollection();
   const auto upsert = [&](std::string_view point) {
     return Error("PUT", "/collections/c/points", fmt::format(R"({{"points":[{}]}})", point));
   };
@@ -496,7 +496,7 @@ TEST_F(RestApiTest, RejectsInvalidPoints) {
 }
 
 TEST_F(RestApiTest, RejectsMalformedJson) {
-  CreateC();
+  CreateTestCollection();
   const auto put = [&](std::string_view body) {
     return Error("PUT", "/collections/c/points", body);
   };
@@ -516,7 +516,7 @@ TEST_F(RestApiTest, RejectsMalformedJson) {
 }
 
 TEST_F(RestApiTest, RejectsTooManyQueries) {
-  CreateC();
+  CreateTestCollection();
   std::string searches;
   for (int i = 0; i <= 1024; ++i)
     searches += searches.empty() ? "" : ",", searches += R"({"query":1})";
@@ -526,8 +526,8 @@ TEST_F(RestApiTest, RejectsTooManyQueries) {
 }
 
 TEST_F(RestApiTest, ParsesQueryParameters) {
-  CreateC();
-  UpsertFour();
+  CreateTestCollection();
+  UpsertFourPoints();
   const auto count = [&](std::string_view query) {
     return Error("POST", fmt::format("/collections/c/points/count?{}", query), "{}");
   };
@@ -549,8 +549,8 @@ TEST_F(RestApiTest, ParsesQueryParameters) {
 }
 
 TEST_F(RestApiTest, PropagatesSessionTokens) {
-  CreateC();
-  UpsertFour();
+  CreateTestCollection();
+  UpsertFourPoints();
   const Response read = Do("POST", "/collections/c/points", R"({"ids":[1]})");
   EXPECT_EQ(read.Header("Vectron-Session"), "16:1");
   EXPECT_EQ(Do("POST", "/collections/c/points?consistency=session", R"({"ids":[1]})",
@@ -571,7 +571,7 @@ TEST_F(RestApiTest, PropagatesSessionTokens) {
 }
 
 TEST_F(RestApiTest, PartialResponseListsMissingShards) {
-  CreateC();
+  CreateTestCollection();
   const Response response =
       Do("POST", "/collections/c/points/query?allow_partial=true", R"({"query":[0,0]})");
   EXPECT_THAT(response.body, HasSubstr(R"("missing_shards":[99])"));
@@ -580,9 +580,9 @@ TEST_F(RestApiTest, PartialResponseListsMissingShards) {
 }
 
 TEST_F(RestApiTest, FailedWriteReportsOutcomePerId) {
-  CreateC();
+  CreateTestCollection();
   gateway::WriteReport report;
-  report.status = MakeError(Reason::kOutcomeUnknown, "shard 17 did not answer");
+  report.status = MakeError(Reason::kOutcomeUnknown, "shard 17 did not respond");
   report.done = {PointId(uint64_t{1})};
   report.unknown = {PointId(uint64_t{2}), PointId(std::string(kUuid))};
   gateway_.SetWriteReport(report);
@@ -591,13 +591,13 @@ TEST_F(RestApiTest, FailedWriteReportsOutcomePerId) {
   EXPECT_EQ(response.status, 504);
   EXPECT_EQ(response.body,
             fmt::format(R"({{"result":{{"done":[1],"not_done":[],"unknown":[2,"{}"]}},)"
-                        R"("status":{{"error":"shard 17 did not answer",)"
+                        R"("status":{{"error":"shard 17 did not respond",)"
                         R"("reason":"OUTCOME_UNKNOWN"}})",
                         kUuid));
 }
 
 TEST_F(RestApiTest, EmptyReadsReturnEmptyResults) {
-  CreateC();
+  CreateTestCollection();
   EXPECT_EQ(Result("POST", "/collections/c/points", R"({"ids":[]})"), "[]");
   for (const std::string route : {"query/batch", "search/batch"}) {
     EXPECT_EQ(Result("POST", "/collections/c/points/" + route, R"({"searches":[]})"), "[]");
@@ -625,7 +625,7 @@ TEST_F(RestApiTest, MapsErrorsToCodes) {
 }
 
 TEST_F(RestApiTest, CountsRequestsByRouteAndCode) {
-  CreateC();
+  CreateTestCollection();
   Do("GET", "/collections/c");
   Do("GET", "/collections/another");
   Do("GET", "/nowhere");
@@ -641,7 +641,7 @@ TEST_F(RestApiTest, CountsRequestsByRouteAndCode) {
 }
 
 TEST_F(RestApiTest, StopsSafelyWithRequestInFlight) {
-  CreateC();
+  CreateTestCollection();
   gateway_.Hold();
   ASSERT_TRUE(client_->Send(MakeRequest("GET", "/collections/c", "")));
   RestOptions options;

@@ -31,11 +31,11 @@ Status CheckContentType(const HttpRequest& request) {
 }
 
 // The server counts only the bytes that it received, so the result is charged to `memory`.
-Status InflateBody(HttpExchange* exchange, MemoryCharge* memory) {
+Status DecompressBody(HttpExchange* exchange, MemoryCharge* memory) {
   const HttpRequest& request = exchange->request();
-  if (request.inflated_bytes_max == 0) return OkStatus();
+  if (request.decompressed_bytes_max == 0) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(std::string body,
-                           net::Inflate(request.body, request.inflated_bytes_max));
+                           net::Inflate(request.body, request.decompressed_bytes_max));
   VECTRON_RETURN_IF_ERROR(memory->Add(body.size()));
   exchange->ReplaceBody(std::move(body));
   return OkStatus();
@@ -107,7 +107,7 @@ bool Router::IsPublic(std::string_view method, std::string_view target) const {
 }
 
 bool Router::StreamsBody(std::string_view method, std::string_view target) const {
-  // Spares nearly all requests from being matched twice.
+  // Fast path, so that most requests are matched against the routes only once.
   const auto is_in_target = [&](const std::string& text) {
     return target.find(text) != std::string_view::npos;
   };
@@ -190,23 +190,23 @@ void Router::Route(const HttpExchangePtr& exchange) {
   const Status content_type_status =
       entry->body == RouteBody::kJson ? CheckContentType(request) : OkStatus();
   if (!content_type_status.ok()) return call->SendError(content_type_status);
-  if (entry->is_public || call->session()->is_confirmed()) return Dispatch(entry, call);
-  call->session()->Confirm(DeadlineOf(*call, default_timeout_),
-                           [this, call, entry](const Status& status) {
-                             if (!status.ok()) return call->SendError(status);
-                             Dispatch(entry, call);
-                           });
+  if (entry->is_public || call->session()->is_authenticated()) return Dispatch(entry, call);
+  call->session()->FinishAuthentication(DeadlineOf(*call, default_timeout_),
+                                        [this, call, entry](const Status& status) {
+                                          if (!status.ok()) return call->SendError(status);
+                                          Dispatch(entry, call);
+                                        });
 }
 
 void Router::Dispatch(const Entry* entry, const CallPtr& call) {
   call->Run(nullptr, [this, call, entry] {
     const std::shared_ptr<MemoryCharge> memory = gateway::MakeDecodeCharge(
         decode_budget_, DeadlineOf(*call, default_timeout_), call->exchange().client_gone());
-    call->KeepCharged(memory);
+    call->HoldMemoryCharge(memory);
     const gateway::DecodeScope scope(memory.get());
     RunCatchingExceptions(call, [&] {
-      const Status inflated = InflateBody(&call->exchange(), memory.get());
-      inflated.ok() ? entry->handler(call) : call->SendError(inflated);
+      const Status decompressed = DecompressBody(&call->exchange(), memory.get());
+      decompressed.ok() ? entry->handler(call) : call->SendError(decompressed);
     });
   });
 }

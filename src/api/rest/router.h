@@ -36,7 +36,7 @@ class Router {
   // Whether the request needs no credential. OPTIONS never does, because browsers send none.
   bool IsPublic(std::string_view method, std::string_view target) const;
 
-  // Whether the request is for a kStreamed route, whose last segment is written without escapes.
+  // Whether the request is for a kStreamed route, with its last path segment not percent-encoded.
   bool StreamsBody(std::string_view method, std::string_view target) const;
 
   // Dispatches a request. Handles 404, 405 and OPTIONS itself, and serves HEAD with the GET
@@ -69,7 +69,7 @@ class Router {
   std::vector<std::unique_ptr<Entry>> entries_;
   std::vector<std::string> streamed_suffixes_;       // The last segment of each kStreamed route.
   std::unique_ptr<RouteMetrics> unmatched_metrics_;  // Metrics of requests that match no route.
-  // Parses large requests and encodes large responses. Connections bound its queues.
+  // Parses large requests and encodes large responses. The connection limit bounds its queues.
   const std::shared_ptr<FairExecutor> codec_;
 };
 

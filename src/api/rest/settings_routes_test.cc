@@ -49,14 +49,14 @@ TEST_F(SettingsRoutesTest, TuningHintsAreMergedAndShown) {
   EXPECT_THAT(Info(), HasSubstr(R"("quantization_config":{"product":{"compression":"x8"}})"));
 }
 
-TEST_F(SettingsRoutesTest, QuantizationThatWasReplacedIsNotShown) {
+TEST_F(SettingsRoutesTest, ReplacedQuantizationIsNotReported) {
   Change(R"({"vectors":{"a":{"quantization_config":{"turbo":{"bits":"bits2"}}}}})");
   EXPECT_THAT(Info(), HasSubstr(R"({"turbo":{"bits":"bits2"}})"));
   Change(R"({"quantization_config":{"binary":{}}})");
   EXPECT_THAT(Info(), ::testing::Not(HasSubstr("turbo")));
 }
 
-TEST_F(SettingsRoutesTest, OnDiskIsShownOnceItIsSet) {
+TEST_F(SettingsRoutesTest, OnDiskIsReportedOnlyIfSet) {
   EXPECT_THAT(Info(), HasSubstr(R"("a":{"size":2,"distance":"Dot"})"));
   for (const char* value : {"false", "true", "false"}) {
     Change(std::string(R"({"vectors":{"a":{"on_disk":)") + value + "}}}");

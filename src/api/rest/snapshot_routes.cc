@@ -92,9 +92,9 @@ class UploadedArchive final : public backup::ByteSource {
 
   StatusOr<size_t> Read(std::span<char> buffer) override {
     if (unread_.empty()) {
-      VECTRON_ASSIGN_OR_RETURN(piece_, form_.has_value() ? form_->Read() : exchange_->ReadBody());
-      hash_.Update(piece_);
-      unread_ = piece_;
+      VECTRON_ASSIGN_OR_RETURN(chunk_, form_.has_value() ? form_->Read() : exchange_->ReadBody());
+      hash_.Update(chunk_);
+      unread_ = chunk_;
     }
     const size_t bytes = unread_.copy(buffer.data(), buffer.size());
     unread_.remove_prefix(bytes);
@@ -106,8 +106,8 @@ class UploadedArchive final : public backup::ByteSource {
  private:
   HttpExchange* const exchange_;
   std::optional<MultipartFieldReader> form_;
-  std::string piece_;
-  std::string_view unread_;  // The end of piece_.
+  std::string chunk_;
+  std::string_view unread_;  // The unread suffix of chunk_.
   Sha256 hash_;
 };
 
@@ -225,8 +225,8 @@ void UploadSnapshot(const RestContext& context, const CallPtr& call, const Backu
   });
 }
 
-// The location is never opened, so it cannot reach another host or file. Its last segment names a
-// snapshot in the default target, which covers the URL of the download route.
+// The location is never opened, so it cannot reach another host or file. Its last segment is used
+// as the name of a snapshot in the default target, so a download URL also works.
 void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
                          const BackupParams& params) {
   VECTRON_ASSIGN_OR_SEND(call, const RecoverSnapshot recover,

@@ -21,7 +21,7 @@ void Write(const RestContext& context, WriteParser read, const CallPtr& call) {
           call, [call](const gateway::WriteReport& report) { SendWriteReport(call, report); }));
 }
 
-void WriteAll(const RestContext& context, const CallPtr& call) {
+void HandleWriteBatch(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, std::vector<gateway::WriteRequest> requests,
@@ -62,7 +62,7 @@ void AddWriteRoutes(const RestContext& context, Router* router) {
   add("POST", "/collections/{collection_name}/points/payload/delete", ReadDeletePayload);
   add("POST", "/collections/{collection_name}/points/payload/clear", ReadClearPayload);
   router->Add("POST", "/collections/{collection_name}/points/batch", RouteBody::kJson,
-              [&context](const CallPtr& call) { WriteAll(context, call); });
+              [&context](const CallPtr& call) { HandleWriteBatch(context, call); });
 }
 
 }  // namespace vectron::api::rest

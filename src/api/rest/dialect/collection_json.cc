@@ -237,7 +237,7 @@ void WriteQuantization(Quantization quantization, JsonWriter* json) {
     json->Null();
     return;
   }
-  // The stored tuning hint, which matches the client's original setting, usually overrides this.
+  // The stored tuning hint, which has the client's original setting, usually overrides this.
   if (quantization == Quantization::kRabitq4) {
     json->Raw(R"({"product":{"compression":"x8"}})");
     return;

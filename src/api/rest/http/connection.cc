@@ -423,7 +423,7 @@ void HttpConnection::HandleRequest() {
       .accepts_gzip = AcceptsGzip(ToStd(message[http::field::accept_encoding])),
   };
   if (!request.body.empty() && IsCompressed(message[http::field::content_encoding])) {
-    request.inflated_bytes_max = context_->options.body_bytes_max;
+    request.decompressed_bytes_max = context_->options.body_bytes_max;
   }
   if (auto preflight = context_->options.cors.HandlePreflight(
           request, ToStd(message[http::field::access_control_request_method]),

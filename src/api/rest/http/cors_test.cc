@@ -73,7 +73,7 @@ TEST_F(CorsTest, WildcardDoesNotAllowCredentials) {
 TEST_F(CorsTest, ErrorResponsesHaveCorsHeaders) {
   StartWith({"*"});
   EXPECT_EQ(Do("OPTIONS", "/nowhere", {}, std::string(kApp) + kPreflightHeaders).status, 204);
-  const std::string bad_expect = std::string(kApp) + "Expect: bad_expect\r\n";
+  const std::string bad_expect = std::string(kApp) + "Expect: unknown\r\n";
   for (const Response& response :
        {Do("GET", "/nowhere", {}, kApp), Do("GET", "/", {}, bad_expect)}) {
     EXPECT_GE(response.status, 400);
@@ -92,7 +92,7 @@ TEST_F(CorsTest, RequestTooLargeResponseHasCorsHeaders) {
 
 TEST_F(CorsTest, RejectsCrossOriginWriteWithoutContentType) {
   StartWith({});
-  CreateC();
+  CreateTestCollection();
   const std::string body = R"({"points":[1]})";
   const auto send = [&](const std::string& headers) {
     client_->Send(

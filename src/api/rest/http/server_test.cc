@@ -90,20 +90,20 @@ HttpServerOptions StreamingOptions() {
   return options;
 }
 
-TEST_F(HttpServerTest, StreamsBodiesInPieces) {
+TEST_F(HttpServerTest, StreamsBodiesInChunks) {
   Start(StreamingOptions());
   auto client = Connect();
   std::string body;
   for (int i = 0; body.size() < (5 << 20); ++i) body += std::to_string(i);
   Thread handler("echo", ThreadPriority::kNormal, [&] {
     const HttpExchangePtr exchange = WaitForDeferred();
-    std::vector<std::string> pieces;
+    std::vector<std::string> chunks;
     do {
-      pieces.push_back(exchange->ReadBody().value_or(""));
-      EXPECT_LT(pieces.back().size(), 2u << 20);
-    } while (!pieces.back().empty());
+      chunks.push_back(exchange->ReadBody().value_or(""));
+      EXPECT_LT(chunks.back().size(), 2u << 20);
+    } while (!chunks.back().empty());
     exchange->Respond({.streamed_bytes = body.size()});
-    for (const std::string& piece : pieces) EXPECT_TRUE(exchange->WriteBody(piece).ok());
+    for (const std::string& chunk : chunks) EXPECT_TRUE(exchange->WriteBody(chunk).ok());
   });
   EXPECT_TRUE(client->Do("POST", "/defer", body).body == body);
   handler.Join();
@@ -125,7 +125,7 @@ TEST_F(HttpServerTest, InterruptedStreamsFailOnBothSides) {
   EXPECT_EQ(ReasonOf(WaitForDeferred()->ReadBody().status()), Reason::kCancelled);
   EXPECT_EQ(client->Read().status, 400);
 
-  // The unread body must not be taken for the next request.
+  // The unread body must not be parsed as the next request.
   client = Connect();
   client->Send(head + MakeRequest("GET", "/smuggled", ""));
   WaitForDeferred()->Respond({.status = 404});

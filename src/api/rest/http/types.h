@@ -19,7 +19,7 @@ class Session;
 
 namespace vectron::api::rest {
 
-// The parts of a request that decide whether its body is read.
+// The parts of a request that are needed to authenticate it before its body is read.
 struct HttpHead {
   std::string_view method;
   std::string_view target;
@@ -39,7 +39,7 @@ struct HttpRequest {
   TimePoint received_at;                             // When the header was fully received.
   std::shared_ptr<auth::Session> session = nullptr;  // See HttpServerOptions::authenticate.
   // If `body` arrived compressed, the limit on its decompressed size. Otherwise 0.
-  size_t inflated_bytes_max = 0;
+  size_t decompressed_bytes_max = 0;
   bool accepts_gzip = false;
 };
 
@@ -78,12 +78,13 @@ class HttpExchange {
   // These two stream a body. They block, so never call them on a server thread. They return
   // CANCELLED once the connection has failed or timed out.
   //
-  // Returns the next piece, of about 1 MiB, of a body that the server has left unread (see
-  // HttpServerOptions::streams_body). The piece is empty only at the end.
+  // Returns the next chunk, of about 1 MiB, of a body that the server has left unread (see
+  // HttpServerOptions::streams_body). The chunk is empty only at the end.
   virtual StatusOr<std::string> ReadBody() = 0;
-  // Sends the next of the response's `streamed_bytes`. If some are missing when the exchange is
-  // destroyed, the connection is closed, so the client notices. Fails for a HEAD request.
-  virtual Status WriteBody(std::string piece) = 0;
+  // Sends the next chunk of the response's `streamed_bytes`. If the body is incomplete when the
+  // exchange is destroyed, the connection is closed, so the client sees a truncated response. Fails
+  // for a HEAD request.
+  virtual Status WriteBody(std::string chunk) = 0;
 
  protected:
   explicit HttpExchange(HttpRequest request) : request_(std::move(request)) {}

@@ -44,9 +44,9 @@ StatusOr<std::string> Decode(std::string_view text, Plus plus) {
   return out;
 }
 
-// Calls `visit` with each piece of `text` between `separator`s.
+// Calls `visit` with each part of `text` between `separator`s.
 template <typename Visit>
-Status ForEachPiece(std::string_view text, char separator, Visit visit) {
+Status ForEachPart(std::string_view text, char separator, Visit visit) {
   for (;;) {
     const size_t end = text.find(separator);
     VECTRON_RETURN_IF_ERROR(visit(text.substr(0, end)));
@@ -87,21 +87,21 @@ StatusOr<Target> ParseTarget(std::string_view target) {
 
   Target parsed;
   if (!path.empty()) {
-    VECTRON_RETURN_IF_ERROR(ForEachPiece(path, '/', [&](std::string_view piece) -> Status {
-      VECTRON_ASSIGN_OR_RETURN(std::string segment, Decode(piece, Plus::kLiteral));
+    VECTRON_RETURN_IF_ERROR(ForEachPart(path, '/', [&](std::string_view part) -> Status {
+      VECTRON_ASSIGN_OR_RETURN(std::string segment, Decode(part, Plus::kLiteral));
       parsed.segments.push_back(std::move(segment));
       return OkStatus();
     }));
   }
   if (query_start == std::string_view::npos) return parsed;
   VECTRON_RETURN_IF_ERROR(
-      ForEachPiece(target.substr(query_start + 1), '&', [&](std::string_view piece) -> Status {
-        if (piece.empty()) return OkStatus();
-        const size_t equals = piece.find('=');
-        VECTRON_ASSIGN_OR_RETURN(std::string key, Decode(piece.substr(0, equals), Plus::kSpace));
+      ForEachPart(target.substr(query_start + 1), '&', [&](std::string_view part) -> Status {
+        if (part.empty()) return OkStatus();
+        const size_t equals = part.find('=');
+        VECTRON_ASSIGN_OR_RETURN(std::string key, Decode(part.substr(0, equals), Plus::kSpace));
         std::string value;
         if (equals != std::string_view::npos) {
-          VECTRON_ASSIGN_OR_RETURN(value, Decode(piece.substr(equals + 1), Plus::kSpace));
+          VECTRON_ASSIGN_OR_RETURN(value, Decode(part.substr(equals + 1), Plus::kSpace));
         }
         parsed.query.emplace_back(std::move(key), std::move(value));
         return OkStatus();

@@ -56,12 +56,12 @@ FakeGateway::FakeGateway() : pool_({.name = "fake", .thread_count = 1}) {}
 
 FakeGateway::~FakeGateway() { Release(); }
 
-template <typename T, typename Make>
-void FakeGateway::Respond(Callback<T> done, Make make) {
+template <typename T, typename MakeResult>
+void FakeGateway::Respond(Callback<T> done, MakeResult make_result) {
   StatusOr<T> result = Internal("no result");
   {
     MutexLock lock(mutex_);
-    result = failure_.ok() ? make() : StatusOr<T>(failure_);
+    result = failure_.ok() ? make_result() : StatusOr<T>(failure_);
   }
   auto shared =
       std::make_shared<std::pair<Callback<T>, StatusOr<T>>>(std::move(done), std::move(result));
@@ -189,7 +189,7 @@ StatusOr<uint64_t> FakeGateway::Apply(Collection* collection, const WriteOp& op)
     }
     return OkStatus();
   };
-  const auto keep = [](const std::string& payload) -> StatusOr<std::string> { return payload; };
+  const auto identity = [](const std::string& payload) -> StatusOr<std::string> { return payload; };
   const auto passes = [&](const PointId& id, const FilterRef& condition) {
     const auto it = points.find(id);
     return it == points.end() || Passes(*CompileFilter(condition), it->second);
@@ -206,24 +206,24 @@ StatusOr<uint64_t> FakeGateway::Apply(Collection* collection, const WriteOp& op)
     }
     return count;
   }
-  const auto drop = [&](const PointId& id, const std::string& name) {
+  const auto remove_vector = [&](const PointId& id, const std::string& name) {
     std::erase_if(points[id].vectors, [&](const auto& vector) { return vector.name == name; });
   };
   if (const auto* update = std::get_if<UpdateVectors>(&op)) {
     for (const Point& point : update->points) {
-      VECTRON_RETURN_IF_ERROR(change_payloads({point.id}, keep));
+      VECTRON_RETURN_IF_ERROR(change_payloads({point.id}, identity));
       if (!passes(point.id, update->condition)) continue;
       for (const NamedVector& vector : point.vectors) {
-        drop(point.id, vector.name);
+        remove_vector(point.id, vector.name);
         points[point.id].vectors.push_back(vector);
       }
     }
     return update->points.size();
   }
   if (const auto* remove = std::get_if<DeleteVectors>(&op)) {
-    VECTRON_RETURN_IF_ERROR(change_payloads(remove->ids, keep));
+    VECTRON_RETURN_IF_ERROR(change_payloads(remove->ids, identity));
     for (const PointId& id : remove->ids) {
-      for (const std::string& name : remove->names) drop(id, name);
+      for (const std::string& name : remove->names) remove_vector(id, name);
     }
     return remove->ids.size();
   }
@@ -473,9 +473,9 @@ void FakeGateway::ChangeCluster(cluster::ClusterChange change, Deadline, Callbac
     }
     if (const auto* aliases = std::get_if<cluster::ChangeAliases>(&change)) {
       // Supports only creating aliases.
-      for (const cluster::AliasChange& one : aliases->changes) {
-        VECTRON_ASSIGN_OR_RETURN(Collection * named, Find(one.collection));
-        named->info.aliases.push_back(one.alias);
+      for (const cluster::AliasChange& alias_change : aliases->changes) {
+        VECTRON_ASSIGN_OR_RETURN(Collection * named, Find(alias_change.collection));
+        named->info.aliases.push_back(alias_change.alias);
       }
       return ++write_count_;
     }

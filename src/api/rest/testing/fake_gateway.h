@@ -94,9 +94,9 @@ class FakeGateway final : public gateway::Gateway {
   };
   struct NamedSets;
 
-  // Runs `make` under the lock and passes its StatusOr<T> to `done` on the pool's thread.
-  template <typename T, typename Make>
-  void Respond(Callback<T> done, Make make);
+  // Runs `make_result` under the lock and passes its StatusOr<T> to `done` on the pool's thread.
+  template <typename T, typename MakeResult>
+  void Respond(Callback<T> done, MakeResult make_result);
   StatusOr<Collection*> Find(const std::string& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   StatusOr<uint64_t> Apply(Collection* collection, const WriteOp& op)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

@@ -70,14 +70,14 @@ class RestFixture : public ::testing::Test {
     return fmt::format("{} {}", response.status, message);
   }
 
-  void CreateC(std::string_view distance = "Euclid") {
+  void CreateTestCollection(std::string_view distance = "Euclid") {
     ASSERT_EQ(Result("PUT", "/collections/c",
                      fmt::format(R"({{"vectors":{{"size":2,"distance":"{}"}}}})", distance)),
               "true");
   }
 
   // Upserts points 1, 2 and 3 at (1,0), (2,0) and (3,0), and a point with a UUID at (9,0).
-  void UpsertFour() {
+  void UpsertFourPoints() {
     ASSERT_EQ(Result("PUT", "/collections/c/points?wait=true",
                      fmt::format(R"({{"points":[
       {{"id":1,"vector":[1,0],"payload":{{"n":1,"tag":"a"}}}},
