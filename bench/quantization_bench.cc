@@ -25,10 +25,10 @@ std::string MeasureEstimator(const index::IndexCore& core, const DataSet& data) 
   const size_t query_count = std::min<size_t>(data.query_count(), 100);
   const index::EpochManager::Guard guard = core.epochs.Enter();
   const index::Scorer codes(core.space, core.codes.current());
-  const index::Scorer floats = codes.OnFloats();
+  const index::Scorer floats = codes.WithFloats();
   const double power = data.metric == Metric::kL2 ? 2 : 1;
-  index::Prepared coded_query;
-  index::Prepared exact_query;
+  index::PreparedQuery coded_query;
+  index::PreparedQuery exact_query;
   std::vector<float> estimates(data.count());
   std::vector<uint32_t> rows(data.count());
   double sum = 0;

@@ -24,10 +24,10 @@ float LargestComponent(std::span<const float> vector) {
 // more exponent bits and a 15-bit mantissa, which covers any product of floats.
 float ToOrderedSubnormal(double x) {
   constexpr int kDroppedBits = DBL_MANT_DIG - 1 - 15;
-  constexpr double kLeast = 0x1p-382;  // FLT_MIN * 2^-256
-  const uint64_t first = std::bit_cast<uint64_t>(kLeast) >> kDroppedBits;
-  const uint64_t place = std::bit_cast<uint64_t>(std::max(x, kLeast)) >> kDroppedBits;
-  return std::bit_cast<float>(static_cast<uint32_t>(place - first));
+  constexpr double kSmallest = 0x1p-382;  // FLT_MIN * 2^-256
+  const uint64_t first = std::bit_cast<uint64_t>(kSmallest) >> kDroppedBits;
+  const uint64_t position = std::bit_cast<uint64_t>(std::max(x, kSmallest)) >> kDroppedBits;
+  return std::bit_cast<float>(static_cast<uint32_t>(position - first));
 }
 
 }  // namespace
@@ -38,18 +38,18 @@ DotProductScale::DotProductScale(Metric metric, std::span<const float> vector,
   if (metric != Metric::kDot) return;
   const float largest = LargestComponent(vector);
   if (largest >= kLargestMin || largest == 0) return;
-  multiple_ = std::ldexp(1.0, kExponent - std::ilogb(largest));
+  factor_ = std::ldexp(1.0, kExponent - std::ilogb(largest));
   scratch->resize(vector.size());
   std::transform(vector.begin(), vector.end(), scratch->begin(),
-                 [this](float x) { return static_cast<float>(x * multiple_); });
+                 [this](float x) { return static_cast<float>(x * factor_); });
   vector_ = *scratch;
 }
 
 float DotProductScale::Unscale(float distance) const {
-  const double divided = distance / multiple_;
-  const double size = std::abs(divided);
-  if (size >= FLT_MIN || size == 0) return static_cast<float>(divided);
-  return std::copysign(ToOrderedSubnormal(size), distance);
+  const double divided = distance / factor_;
+  const double magnitude = std::abs(divided);
+  if (magnitude >= FLT_MIN || magnitude == 0) return static_cast<float>(divided);
+  return std::copysign(ToOrderedSubnormal(magnitude), distance);
 }
 
 }  // namespace vectron::index

@@ -24,17 +24,17 @@ class DotProductScale {
 
   std::span<const float> vector() const { return vector_; }
   // The scale factor. Distances to vector() must be divided by it.
-  double multiple() const { return multiple_; }
+  double factor() const { return factor_; }
   // Converts a distance to vector() into the distance to the original vector. Results below FLT_MIN
   // map to subnormal floats that preserve order but not magnitude, so users see scores near 0 in
   // the correct order.
-  float ToMetric(float distance) const { return multiple_ == 1 ? distance : Unscale(distance); }
+  float ToMetric(float distance) const { return factor_ == 1 ? distance : Unscale(distance); }
 
  private:
   float Unscale(float distance) const;
 
   std::span<const float> vector_;
-  double multiple_ = 1;
+  double factor_ = 1;
 };
 
 }  // namespace vectron::index

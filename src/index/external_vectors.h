@@ -20,12 +20,12 @@ namespace vectron::index {
 // vector in memory, and a disk read otherwise, so graph traversals should use codes.
 //
 // A deleted node stays in the graph for longer than its vector stays in the source. Such a node
-// only guides traversals and is never a result, so it reads as an approximation.
+// only guides traversals and is never a result, so reading it returns an approximation.
 //
 // Thread safety: as for VectorStore. No method waits for another thread.
 class ExternalVectors {
  public:
-  // What this class needs from the rest of the index. Called under the reader's epoch guard.
+  // Callbacks into the rest of the index. Called under the reader's epoch guard.
   struct Context {
     // Returns the label of the slot, or nullopt unless it holds a vector that is not deleted.
     std::function<std::optional<uint64_t>(Slot slot)> live_label;
@@ -48,7 +48,7 @@ class ExternalVectors {
   bool TryRead(Slot slot, float* vector) const;
 
   // Distance computations cannot fail, so a failed read is approximated too, and reported here.
-  // Returns and clears the calling thread's first such error. An operation that promises exact
+  // Returns and clears the calling thread's first such error. An operation that must return exact
   // results calls this before it starts and when it ends.
   static Status TakeError();
 

@@ -6,53 +6,53 @@ namespace vectron::index {
 
 std::optional<Slot> FreeSlots::Take() {
   MutexLock lock(mutex_);
-  if (in_use_.empty()) {
+  if (resident_.empty()) {
     if (released_.empty()) return std::nullopt;
-    const uint64_t number = *released_.begin();
+    const uint64_t group_index = *released_.begin();
     released_.erase(released_.begin());
-    in_use_.insert(number);
-    released_bytes_.fetch_sub(std::exchange(groups_[number].released_bytes, 0),
+    resident_.insert(group_index);
+    released_bytes_.fetch_sub(std::exchange(groups_[group_index].released_bytes, 0),
                               std::memory_order_relaxed);
   }
-  std::vector<Slot>& slots = groups_[*in_use_.begin()].slots;
+  std::vector<Slot>& slots = groups_[*resident_.begin()].slots;
   const Slot slot = slots.back();
   slots.pop_back();
-  if (slots.empty()) in_use_.erase(in_use_.begin());
+  if (slots.empty()) resident_.erase(resident_.begin());
   return slot;
 }
 
 void FreeSlots::Add(std::span<const Slot> slots) {
   while (!slots.empty()) {
-    const uint64_t number = slots.front() / group_slots_;
+    const uint64_t group_index = slots.front() / group_slots_;
     const auto end = std::find_if(slots.begin(), slots.end(),
-                                  [&](Slot slot) { return slot / group_slots_ != number; });
+                                  [&](Slot slot) { return slot / group_slots_ != group_index; });
     {
       MutexLock lock(mutex_);
-      if (number >= groups_.size()) groups_.resize(number + 1);
-      std::vector<Slot>& free = groups_[number].slots;
+      if (group_index >= groups_.size()) groups_.resize(group_index + 1);
+      std::vector<Slot>& free = groups_[group_index].slots;
       free.insert(free.end(), slots.begin(), end);
       slots = {end, slots.end()};
       if (free.size() < group_slots_) {
-        in_use_.insert(number);
+        resident_.insert(group_index);
         continue;
       }
-      in_use_.erase(number);
+      resident_.erase(group_index);
     }
-    const uint64_t bytes = release_(number * group_slots_, group_slots_);
+    const uint64_t bytes = release_(group_index * group_slots_, group_slots_);
     MutexLock lock(mutex_);
-    groups_[number].released_bytes = bytes;
+    groups_[group_index].released_bytes = bytes;
     released_bytes_.fetch_add(bytes, std::memory_order_relaxed);
-    released_.insert(number);
+    released_.insert(group_index);
   }
 }
 
 std::vector<FreeSlots::Range> FreeSlots::PlanEvacuation() {
   MutexLock lock(mutex_);
-  uint64_t holes = 0;
-  for (const uint64_t number : in_use_) holes += groups_[number].slots.size();
-  // Evacuating a group uses up its own holes and one more for each occupant.
+  uint64_t free_count = 0;
+  for (const uint64_t group_index : resident_) free_count += groups_[group_index].slots.size();
+  // Emptying a group removes group_slots_ free slots: its own, plus one for each vector it holds.
   std::vector<Range> ranges;
-  for (auto it = in_use_.rbegin(); holes >= group_slots_; ++it, holes -= group_slots_) {
+  for (auto it = resident_.rbegin(); free_count >= group_slots_; ++it, free_count -= group_slots_) {
     ranges.push_back({*it * group_slots_, (*it + 1) * group_slots_});
   }
   return ranges;

@@ -33,8 +33,9 @@ class FreeSlots {
   std::optional<Slot> Take();
   void Add(std::span<const Slot> slots);
 
-  // The slots of those partly free groups whose occupants fit into the holes of lower groups.
-  // Moving the occupants to slots from Take() lets these groups be released.
+  // PlanEvacuation returns the slot ranges of the partly free groups whose vectors fit into the
+  // free slots of lower groups. Moving those vectors to slots from Take() lets the groups be
+  // released.
   struct Range {
     uint64_t begin = 0;
     uint64_t end = 0;  // exclusive
@@ -57,7 +58,7 @@ class FreeSlots {
   std::vector<Group> groups_ ABSL_GUARDED_BY(mutex_);  // Indexed by slot / group_slots_.
   // Indexes of the resident groups that have free slots, and of the released groups. A group that
   // is being released is in neither set.
-  std::set<uint64_t> in_use_ ABSL_GUARDED_BY(mutex_);
+  std::set<uint64_t> resident_ ABSL_GUARDED_BY(mutex_);
   std::set<uint64_t> released_ ABSL_GUARDED_BY(mutex_);
 };
 

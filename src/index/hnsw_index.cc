@@ -163,16 +163,16 @@ HnswIndex::~HnswIndex() = default;
 Status HnswIndex::Reserve(uint64_t slots) {
   slots = RoundUp(slots, kSlotBatch);
   VECTRON_RETURN_IF_ERROR(core_.vectors.Reserve(slots));
-  const bool rest = core_.live.Reserve(slots) && core_.labels.Reserve(slots) &&
-                    removing_.Reserve(slots) && core_.graph.Reserve(slots) &&
-                    core_.codes.Reserve(slots);
-  return rest ? OkStatus() : NoMemory();
+  const bool ok = core_.live.Reserve(slots) && core_.labels.Reserve(slots) &&
+                  removing_.Reserve(slots) && core_.graph.Reserve(slots) &&
+                  core_.codes.Reserve(slots);
+  return ok ? OkStatus() : NoMemory();
 }
 
 template <typename Read>
-auto HnswIndex::CheckingReads(const Read& read) const -> decltype(read()) {
+auto HnswIndex::WithReadErrorCheck(const Read& read) const -> decltype(read()) {
   if (core_.external == nullptr) return read();
-  ExternalVectors::TakeError().IgnoreError();  // left by background work on this thread
+  ExternalVectors::TakeError().IgnoreError();  // Clear any error from background work.
   auto result = read();
   VECTRON_RETURN_IF_ERROR(ExternalVectors::TakeError());
   return result;
@@ -301,7 +301,7 @@ bool HnswIndex::Consolidate() {
 
 bool HnswIndex::PurgeDeleted(const Snapshot& snapshot) {
   MutexLock lock(consolidate_mutex_);
-  return consolidator_.Expedite(static_cast<const SnapshotImpl&>(snapshot).sequence());
+  return consolidator_.RequestPurge(static_cast<const SnapshotImpl&>(snapshot).sequence());
 }
 
 std::vector<uint64_t> HnswIndex::FragmentedLabels() {
@@ -340,12 +340,12 @@ StatusOr<std::vector<Hit>> HnswIndex::Search(std::span<const float> query,
 StatusOr<std::vector<Hit>> HnswIndex::Find(std::span<const float> query,
                                            const SearchOptions& options, SlotFilter& filter,
                                            SearchScratch* scratch) const {
-  const DotProductScale unit(core_.options.metric, query, &scratch->multiple);
+  const DotProductScale scale(core_.options.metric, query, &scratch->scaled_query);
   const auto run = [&] {
-    return Searcher(core_, options, unit, filter, scratch).Run(unit.vector());
+    return Searcher(core_, options, scale, filter, scratch).Run(scale.vector());
   };
-  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, CheckingReads(run));
-  for (Hit& hit : hits) hit.distance = unit.ToMetric(hit.distance);
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, WithReadErrorCheck(run));
+  for (Hit& hit : hits) hit.distance = scale.ToMetric(hit.distance);
   return hits;
 }
 
@@ -380,7 +380,7 @@ StatusOr<float> HnswIndex::Distance(std::span<const float> query, Slot slot) con
   if (slot >= core_.SlotCount() || !core_.live.Test(slot)) {
     return MakeError(Reason::kPointNotFound, fmt::format("slot {} holds no vector", slot));
   }
-  return CheckingReads(
+  return WithReadErrorCheck(
       [&]() -> StatusOr<float> { return DistanceTo(query, core_.vectors.Row(slot)); });
 }
 
@@ -393,11 +393,11 @@ StatusOr<float> HnswIndex::Distance(std::span<const float> query,
 
 float HnswIndex::DistanceTo(std::span<const float> query, const std::byte* row) const {
   ThreadScratch<SearchScratch> scratch;
-  const DotProductScale unit(core_.options.metric, query, &scratch.get()->multiple);
-  core_.space.Prepare(unit.vector().data(), &scratch.get()->exact_query);
+  const DotProductScale scale(core_.options.metric, query, &scratch.get()->scaled_query);
+  core_.space.Prepare(scale.vector().data(), &scratch.get()->exact_query);
   float distance = 0;
   core_.space.Distances(scratch.get()->exact_query, &row, 1, &distance);
-  return unit.ToMetric(distance);
+  return scale.ToMetric(distance);
 }
 
 StatusOr<std::vector<float>> HnswIndex::GetVector(Slot slot) const {
@@ -405,7 +405,7 @@ StatusOr<std::vector<float>> HnswIndex::GetVector(Slot slot) const {
   if (slot >= core_.SlotCount() || !core_.live.Test(slot)) {
     return MakeError(Reason::kPointNotFound, fmt::format("slot {} holds no vector", slot));
   }
-  return CheckingReads([&]() -> StatusOr<std::vector<float>> {
+  return WithReadErrorCheck([&]() -> StatusOr<std::vector<float>> {
     std::vector<float> vector;
     const float* stored = core_.vectors.Vector(slot, &vector);
     if (stored != vector.data()) vector.assign(stored, stored + vector.size());

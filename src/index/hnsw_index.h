@@ -63,9 +63,9 @@ class HnswIndex final : public VectorIndex {
   StatusOr<std::vector<Hit>> Find(std::span<const float> query, const SearchOptions& options,
                                   SlotFilter& filter, SearchScratch* scratch) const;
   float DistanceTo(std::span<const float> query, const std::byte* row) const;
-  // Returns read(), unless it had to approximate a vector that should have been readable.
+  // Returns the result of read(), or an error if it failed to read a vector from the VectorSource.
   template <typename Read>
-  auto CheckingReads(const Read& read) const -> decltype(read());
+  auto WithReadErrorCheck(const Read& read) const -> decltype(read());
   void RebuildEntryPoints();
   StatusOr<Slot> TakeSlot();
   Status NoMemory() const;

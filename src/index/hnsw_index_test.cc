@@ -410,7 +410,7 @@ TEST(Index, EmptyIndexFindsNothing) {
   EXPECT_EQ(index->Stats().live_count, 0u);
 }
 
-TEST(Index, AnEmptyIndexIsSmall) {
+TEST(Index, EmptyIndexIsSmall) {
   EXPECT_LT(MakeIndex(OptionsOf(1536))->Stats().memory_bytes, 100'000u);
 }
 

@@ -54,8 +54,8 @@ struct IndexCore {
       return set.fallback_tracker.fallback_rate() <= BuildFallbackRateMax(set);
     });
   }
-  // Returns a scorer that uses codes if they exist, none is clipped, and `predicate` approves them.
-  // Otherwise the scorer uses floats.
+  // Returns a scorer that uses codes if they exist, none is clipped, and `predicate` returns true
+  // for them. Otherwise the scorer uses floats.
   template <typename Accepts>
   Scorer MakeScorerIf(Accepts&& predicate) const {
     const CodeSet* set = codes.current();
@@ -65,8 +65,8 @@ struct IndexCore {
   }
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
-  // Maximum fallback rate at which codes are used to modify the graph. Building on floats is a last
-  // resort if they are on disk, which is also what low-bit codes are chosen for.
+  // Maximum fallback rate at which codes are used to modify the graph. It is higher if the floats
+  // are on disk, or probably so (low-bit codes), because building on them is then very slow.
   double BuildFallbackRateMax(const CodeSet& set) const {
     return external != nullptr || set.rabitq != nullptr ? 0.25 : 0.02;
   }

@@ -97,7 +97,7 @@ TEST_P(LowBitIndex, SearchOptionsControlRescoring) {
   }
 }
 
-TEST_P(LowBitIndex, FollowsDataThatIsReplacedByADistantDistribution) {
+TEST_P(LowBitIndex, RetrainsAfterDistributionShift) {
   const std::vector<float> centroid = CodesIn(*index_).rabitq->centroid();
   const float shift =
       std::sqrt(static_cast<float>(testing::TrueDistance(Metric::kL2, vectors_[0], centroid)));
@@ -145,7 +145,7 @@ INSTANTIATE_TEST_SUITE_P(Widths, LowBitIndex,
                            return std::string(QuantizationName(info.param.first));
                          });
 
-TEST(LowBitRecall, HoldsOnDataThatIsHardForOneBit) {
+TEST(LowBitRecall, IsHighOnAdversarialData) {
   struct Case {
     const char* name;
     Metric metric;

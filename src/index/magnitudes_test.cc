@@ -21,16 +21,16 @@ constexpr uint32_t kK = 10;
 
 struct MagnitudeCase {
   Metric metric;
-  float vectors_size;
-  float query_size;
+  float vector_magnitude;
+  float query_magnitude;
 };
 
 void PrintTo(const MagnitudeCase& c, std::ostream* out) {
-  *out << "metric " << static_cast<int>(c.metric) << ", vector magnitude " << c.vectors_size
-       << ", query magnitude " << c.query_size;
+  *out << "metric " << static_cast<int>(c.metric) << ", vector magnitude " << c.vector_magnitude
+       << ", query magnitude " << c.query_magnitude;
 }
 
-Vectors OfSize(Vectors vectors, float size) {
+Vectors Scaled(Vectors vectors, float size) {
   for (auto& vector : vectors) {
     for (float& x : vector) x *= size;
   }
@@ -67,9 +67,9 @@ class Magnitudes : public ::testing::TestWithParam<MagnitudeCase> {
   }
 
   const Vectors vectors_ =
-      OfSize(testing::ClusteredVectors(1100, kScaledDimension, 1), GetParam().vectors_size);
+      Scaled(testing::ClusteredVectors(1100, kScaledDimension, 1), GetParam().vector_magnitude);
   const Vectors queries_ =
-      OfSize(testing::ClusteredVectors(15, kScaledDimension, 2), GetParam().query_size);
+      Scaled(testing::ClusteredVectors(15, kScaledDimension, 2), GetParam().query_magnitude);
 };
 
 TEST_P(Magnitudes, ReturnsNearestFirst) {

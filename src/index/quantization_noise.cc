@@ -40,7 +40,7 @@ double QuantizationNoise::ExpectedRecallLoss(const float* nearest, size_t count,
   return lost / static_cast<double>(count);
 }
 
-void FallbackTracker::Report(bool needs_fallback) const {
+void FallbackTracker::RecordFallback(bool needs_fallback) const {
   const int32_t before = scaled_rate_.load(std::memory_order_relaxed);
   const int32_t after = before + ((needs_fallback ? kOne : 0) - before) / kWindow;
   // Skip the store in the common case of no change, so the cache line stays shared.

@@ -42,7 +42,7 @@ class FallbackTracker {
     return fallback_rate() <= fallback_rate_max ||
            tries_.fetch_add(1, std::memory_order_relaxed) % kProbePeriod == 0;
   }
-  void Report(bool needs_fallback) const;
+  void RecordFallback(bool needs_fallback) const;
   double fallback_rate() const {
     return static_cast<double>(scaled_rate_.load(std::memory_order_relaxed)) / kOne;
   }

@@ -26,7 +26,7 @@ float CodeDistance(const Sq8Quantizer& quantizer, const std::vector<float>& quer
                    const std::vector<float>& vector) {
   std::vector<uint8_t> code(quantizer.padded_bytes());
   quantizer.Encode(vector.data(), code.data());
-  Prepared prepared;
+  PreparedQuery prepared;
   quantizer.Prepare(query.data(), &prepared);
   const auto* row = reinterpret_cast<const std::byte*>(code.data());
   float distance = 0;

@@ -98,7 +98,7 @@ RabitqQuantizer RabitqQuantizer::Train(Metric metric, size_t dimension, uint32_t
     sample(i, row.data());
     spreads[i] = centered.Spread(centered.SplitVector(row.data(), residual.data()));
   }
-  // Few enough vectors of the same distribution exceed this that they do not cause retraining.
+  // Vectors from the same distribution exceed this radius too rarely to trigger retraining.
   const float radius = Saturate(1.1 * Quantile(std::move(spreads), 0.998));
   return RabitqQuantizer(metric, bits, centered.centroid_, radius > 0 ? radius : 1, kernels);
 }
@@ -217,14 +217,14 @@ bool RabitqQuantizer::IsValid(const uint8_t* code) const {
          row.inverse_length <= 1;
 }
 
-int8_t* RabitqQuantizer::ResetQuery(const Split& split, Prepared* prepared) const {
+int8_t* RabitqQuantizer::ResetQuery(const Split& split, PreparedQuery* prepared) const {
   prepared->residual = {.along = split.along, .norm = split.norm, .unit = unit_};
   const size_t bytes = plane_bytes_ * 8 / bits_;
   return static_cast<int8_t*>(std::memset(prepared->values.Resize(bytes), 0, bytes));
 }
 
 // The query is rounded to 8 bits, which adds little to the error of even a 4-bit code.
-void RabitqQuantizer::Prepare(const float* query, Prepared* prepared) const {
+void RabitqQuantizer::Prepare(const float* query, PreparedQuery* prepared) const {
   Split split;
   const float* direction = RotatedResidual(query, &split);
   int8_t* plane = ResetQuery(split, prepared);
@@ -248,7 +248,7 @@ void RabitqQuantizer::Prepare(const float* query, Prepared* prepared) const {
   prepared->residual.sum = sum;
 }
 
-void RabitqQuantizer::PrepareCode(const uint8_t* code, Prepared* prepared) const {
+void RabitqQuantizer::PrepareCode(const uint8_t* code, PreparedQuery* prepared) const {
   const Factors factors = FactorsOf(code);
   int8_t* plane = ResetQuery({factors.along, factors.norm}, prepared);
   const int top = (1 << bits_) - 1;
@@ -277,7 +277,7 @@ double RabitqQuantizer::Weight(const ResidualQuery& query, const Factors& row) c
   return (metric() == Metric::kL2 ? 2 : 1) * query.norm * row.norm;
 }
 
-void RabitqQuantizer::Distances(const Prepared& prepared, const std::byte* const* rows,
+void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* const* rows,
                                 size_t count, float* distances) const {
   constexpr size_t kRowsPerCall = 64;
   const ResidualQuery query = prepared.residual;
@@ -312,20 +312,20 @@ double RabitqQuantizer::ToMetric(float distance) const {
   return std::min<double>(std::sqrt(std::max(distance, 0.0f) / unit_), FLT_MAX);
 }
 
-float RabitqQuantizer::Length(const uint8_t* code) const {
+float RabitqQuantizer::Norm(const uint8_t* code) const {
   const Factors factors = FactorsOf(code);
   return Saturate(std::hypot(static_cast<double>(factors.along), factors.norm));
 }
 
 // The scaled grid point is the residual's direction plus an orthogonal error of squared norm
 // gain^2 - 1. The error points in a random direction, and only the part of the query that is
-// orthogonal to the residual picks it up (section 3.2 of the first paper).
-double RabitqQuantizer::DeviationsBeyond(const Prepared& prepared, const uint8_t* code,
-                                         double distance, float estimate) const {
+// orthogonal to the residual is affected by it (section 3.2 of the first paper).
+double RabitqQuantizer::ZScore(const PreparedQuery& prepared, const uint8_t* code, double distance,
+                               float estimate) const {
   if (std::isinf(estimate)) return HUGE_VAL;
   const ResidualQuery& query = prepared.residual;
   const Factors row = FactorsOf(code);
-  // Saturated values say nothing about the distance.
+  // Saturated values carry no information about the distance.
   if (std::abs(estimate) == FLT_MAX || row.norm == FLT_MAX || std::abs(row.along) == FLT_MAX) {
     return 0;
   }

@@ -23,7 +23,7 @@ namespace vectron::index {
 // best for normal components, which the rotation produces.
 //
 // No vector is ever clipped, and a poor centroid only increases the variance, which the error
-// bounds reflect. Manhattan distances do not survive a rotation and are not supported.
+// bounds reflect. Manhattan distance is not rotation-invariant and is not supported.
 class RabitqQuantizer final : public Quantizer {
  public:
   // Finds the centroid of `count` >= 1 rows, which must be normalized for cosine.
@@ -37,21 +37,21 @@ class RabitqQuantizer final : public Quantizer {
   // Counts all components as out of range if the residual exceeds radius(), and otherwise none.
   size_t Encode(const float* vector, uint8_t* code) const override;
   void Decode(const uint8_t* code, float* vector) const override;
-  void Prepare(const float* query, Prepared* prepared) const override;
+  void Prepare(const float* query, PreparedQuery* prepared) const override;
   // Distances between two codes are symmetric, and equal vectors are at their exact distance. They
   // are slightly biased and have no error bound.
-  void PrepareCode(const uint8_t* code, Prepared* prepared) const override;
-  void Distances(const Prepared& prepared, const std::byte* const* rows, size_t count,
+  void PrepareCode(const uint8_t* code, PreparedQuery* prepared) const override;
+  void Distances(const PreparedQuery& prepared, const std::byte* const* rows, size_t count,
                  float* distances) const override;
   double ToMetric(float distance) const override;
-  float Length(const uint8_t* code) const override;
+  float Norm(const uint8_t* code) const override;
 
-  // Supposes that the vector of `code` is at `distance` from the query, in the units of
+  // Assumes that the vector of `code` is at `distance` from the query, in the units of
   // Hit::distance, and returns by how many standard deviations `estimate` exceeds the mean result
   // of Distances() for it. A large value shows that the vector is farther away. `prepared` must
   // come from Prepare.
-  double DeviationsBeyond(const Prepared& prepared, const uint8_t* code, double distance,
-                          float estimate) const;
+  double ZScore(const PreparedQuery& prepared, const uint8_t* code, double distance,
+                float estimate) const;
 
   // Returns whether `code`, which comes from a file, is safe to compute with.
   bool IsValid(const uint8_t* code) const;
@@ -85,7 +85,7 @@ class RabitqQuantizer final : public Quantizer {
   // A distance is Base() - Weight() * the cosine between the residuals. It is squared for l2.
   double Base(const ResidualQuery& query, const Factors& row) const;
   double Weight(const ResidualQuery& query, const Factors& row) const;
-  int8_t* ResetQuery(const Split& split, Prepared* prepared) const;
+  int8_t* ResetQuery(const Split& split, PreparedQuery* prepared) const;
 
   uint32_t bits_;
   size_t packed_bytes_;

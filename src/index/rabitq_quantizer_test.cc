@@ -29,7 +29,7 @@ std::vector<uint8_t> LowBitCode(const RabitqQuantizer& quantizer,
   return code;
 }
 
-float EstimateTo(const Quantizer& quantizer, const Prepared& from,
+float EstimateTo(const Quantizer& quantizer, const PreparedQuery& from,
                  const std::vector<uint8_t>& code) {
   const auto* row = reinterpret_cast<const std::byte*>(code.data());
   float estimate = 0;
@@ -118,7 +118,7 @@ TEST(RabitqQuantizer, EstimatesAreUnbiasedAndWithinThePublishedBound) {
         const std::vector<float> vector = NormalVector(kDimension, random);
         std::vector<float> query = NormalVector(kDimension, random);
         for (size_t d = 0; d < kDimension; ++d) query[d] += shared * vector[d];
-        Prepared prepared;
+        PreparedQuery prepared;
         quantizer.Prepare(query.data(), &prepared);
         const double error = (EstimateTo(quantizer, prepared, LowBitCode(quantizer, vector)) +
                               InnerProduct(vector, query)) /
@@ -148,11 +148,11 @@ TEST(RabitqQuantizer, ErrorModelHoldsForEveryMetricAndMagnitude) {
           [&](size_t i, float* row) { std::copy_n(vectors[i].begin(), kDimension, row); },
           BestKernels());
       double squares = 0;
-      Prepared prepared;
+      PreparedQuery prepared;
       for (size_t i = 1; i < vectors.size(); ++i) {
         const std::vector<uint8_t> code = LowBitCode(quantizer, vectors[i]);
         quantizer.Prepare(vectors[i - 1].data(), &prepared);
-        const double deviations = quantizer.DeviationsBeyond(
+        const double deviations = quantizer.ZScore(
             prepared, code.data(), testing::TrueDistance(metric, vectors[i - 1], vectors[i]),
             EstimateTo(quantizer, prepared, code));
         squares += deviations * deviations;

@@ -172,11 +172,11 @@ TEST(Reachability, NewDistantClustersStayConnected) {
   for (const auto& step : steps) {
     for (size_t d = 0; d < 8; ++d) mean[d] += step[d] / kOld;
   }
-  std::vector<double> place(8);
+  std::vector<double> position(8);
   for (size_t i = 0; i < kOld; ++i) {
     for (size_t d = 0; d < 8; ++d) {
-      place[d] += steps[i][d] - mean[d];
-      old[i][d] += static_cast<float>(place[d]);
+      position[d] += steps[i][d] - mean[d];
+      old[i][d] += static_cast<float>(position[d]);
     }
   }
   const auto index = MakeIndex({.dimension = 8});

@@ -58,7 +58,7 @@ struct Case {
   size_t link_every = 0;
 };
 
-void PrintTo(const Case& a_case, std::ostream* out) { *out << a_case.name; }
+void PrintTo(const Case& test_case, std::ostream* out) { *out << test_case.name; }
 
 constexpr size_t kDimension = 24;
 constexpr size_t kCount = 2500;
@@ -125,7 +125,7 @@ const Case kCases[] = {
      },
      1100},
     {"WideDimensionAndOutlier", Metric::kL2, WideDimensionAndOutlier},
-    {"QueriesAmongTheTiny", Metric::kL2,
+    {"QueriesNearTinyVectors", Metric::kL2,
      [] {
        return Data{
            Join(Gaussian(1200, kDimension, 1, 1e-3), Gaussian(kCount, kDimension, 3, 100, 500)),
@@ -171,12 +171,12 @@ TEST(QuantizationNoise, EstimatesFractionPushedOutOfBeam) {
 TEST(FallbackTracker, DisablesCodesAtHighFallbackRateAndRecovers) {
   FallbackTracker fallback_tracker;
   EXPECT_TRUE(fallback_tracker.ShouldTryCodes(0.02));
-  for (int i = 0; i < 200; ++i) fallback_tracker.Report(true);
+  for (int i = 0; i < 200; ++i) fallback_tracker.RecordFallback(true);
   EXPECT_GT(fallback_tracker.fallback_rate(), 0.9);
   int tries = 0;
   for (int i = 0; i < 160; ++i) tries += fallback_tracker.ShouldTryCodes(0.5);
   EXPECT_EQ(tries, 10);
-  for (int i = 0; i < 500; ++i) fallback_tracker.Report(false);
+  for (int i = 0; i < 500; ++i) fallback_tracker.RecordFallback(false);
   EXPECT_TRUE(fallback_tracker.ShouldTryCodes(0.02));
 }
 
@@ -199,26 +199,26 @@ double Recall(const VectorIndex& index, const Vectors& queries, uint32_t ef) {
   return static_cast<double>(found) / static_cast<double>(10 * queries.size());
 }
 
-std::unique_ptr<VectorIndex> Build(const Case& a_case, const Data& data,
+std::unique_ptr<VectorIndex> Build(const Case& test_case, const Data& data,
                                    Quantization quantization) {
   IndexOptions options;
   options.dimension = static_cast<uint32_t>(data.vectors[0].size());
-  options.metric = a_case.metric;
+  options.metric = test_case.metric;
   options.quantization = quantization;
   options.ef_construction = 100;
   auto index = MakeIndex(options);
   for (size_t i = 0; i < data.vectors.size(); ++i) {
     EXPECT_TRUE(index->Put(data.vectors[i], i).ok());
-    if (a_case.link_every != 0 && (i + 1) % a_case.link_every == 0) LinkAll(*index);
+    if (test_case.link_every != 0 && (i + 1) % test_case.link_every == 0) LinkAll(*index);
   }
   return index;
 }
 
 TEST_P(QuantizedVersusFloat, HaveSimilarRecall) {
-  const Case& a_case = GetParam();
-  const Data data = a_case.make();
-  const auto codes = Build(a_case, data, Quantization::kSq8);
-  const auto floats = Build(a_case, data, Quantization::kNone);
+  const Case& test_case = GetParam();
+  const Data data = test_case.make();
+  const auto codes = Build(test_case, data, Quantization::kSq8);
+  const auto floats = Build(test_case, data, Quantization::kNone);
   // Some or all vectors are still unindexed and are scanned.
   EXPECT_GE(Recall(*codes, data.queries, 64), Recall(*floats, data.queries, 64) - 0.02);
   LinkAll(*codes);
@@ -231,8 +231,8 @@ TEST_P(QuantizedVersusFloat, HaveSimilarRecall) {
 }
 
 TEST(Recall, StatsReportFallbackRate) {
-  const auto fallback_rate = [](const Case& a_case) {
-    const auto index = Build(a_case, a_case.make(), Quantization::kSq8);
+  const auto fallback_rate = [](const Case& test_case) {
+    const auto index = Build(test_case, test_case.make(), Quantization::kSq8);
     LinkAll(*index);
     return index->Stats().fallback_rate;
   };
@@ -262,9 +262,9 @@ TEST(Recall, QuantizationKeepsRecallOnRealDataWithMixedScales) {
     };
     for (const Metric metric : kMetrics) {
       const Data data{scaled(*base), scaled(*queries)};
-      const Case a_case{"", metric, {}, 0};
-      const auto codes = Build(a_case, data, Quantization::kSq8);
-      const auto floats = Build(a_case, data, Quantization::kNone);
+      const Case test_case{"", metric, {}, 0};
+      const auto codes = Build(test_case, data, Quantization::kSq8);
+      const auto floats = Build(test_case, data, Quantization::kNone);
       LinkAll(*codes);
       LinkAll(*floats);
       for (const uint32_t ef : {32u, 64u, 128u}) {
@@ -297,9 +297,9 @@ TEST(Recall, RetrainsWhenDataDrifts) {
     }
     // Query the final position of the data.
     data.queries = Drifted(50, 2, kSteps - 1);
-    const Case a_case{"", metric, {}, 500};
-    const auto codes = Build(a_case, data, Quantization::kSq8);
-    const auto floats = Build(a_case, data, Quantization::kNone);
+    const Case test_case{"", metric, {}, 500};
+    const auto codes = Build(test_case, data, Quantization::kSq8);
+    const auto floats = Build(test_case, data, Quantization::kNone);
     LinkAll(*codes);
     LinkAll(*floats);
     EXPECT_GE(Recall(*codes, data.queries, 64), Recall(*floats, data.queries, 64) - 0.02)
@@ -372,9 +372,9 @@ TEST(Recall, RetrainsIntegralCodesWhenTheyBecomeLossy) {
 // A search must be able to leave a cluster of identical vectors and reach the surrounding nodes.
 TEST(Recall, SearchEscapesClusterOfIdenticalVectors) {
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
-    const Case a_case{"", Metric::kL2, {}, 0};
+    const Case test_case{"", Metric::kL2, {}, 0};
     const Data data{Join(Same(1000, 32, 1), Gaussian(3000, 32, 1)), Gaussian(50, 32, 2)};
-    const auto index = Build(a_case, data, quantization);
+    const auto index = Build(test_case, data, quantization);
     LinkAll(*index);
     EXPECT_GE(Recall(*index, data.queries, 64), 0.95);
     EXPECT_GE(Recall(*index, data.queries, 512), 0.98);

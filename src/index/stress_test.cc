@@ -235,7 +235,7 @@ TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
   // Spans several slot groups. Most vectors are deleted before they are linked.
   const Vectors vectors = ClusteredVectors(2 * FreeSlots::kGroupSlots + 100, kDimension, 1);
   const Vectors stable_vectors(vectors.begin(), vectors.begin() + 100);
-  const std::vector<Slot> places = testing::PutAll(*index, stable_vectors);
+  const std::vector<Slot> stable_slots = testing::PutAll(*index, stable_vectors);
   LinkAll(*index);
   ThreadGroup threads;
   threads.Add("link", [&] { index->LinkPending(64); });
@@ -265,22 +265,22 @@ TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
   LinkAll(*index);
   ConsolidateAll(*index);
   for (size_t i = 0; i < stable_vectors.size(); ++i) {
-    EXPECT_EQ(index->GetVector(places[i]).value(), stable_vectors[i]);
+    EXPECT_EQ(index->GetVector(stable_slots[i]).value(), stable_vectors[i]);
   }
 }
 
 // One point is repeatedly replaced by the same vector in a new slot. Every kind of search must
 // always find it.
-TEST(Stress, AReplacedPointIsNeverMissed) {
+TEST(Stress, ReplacedPointIsNeverMissed) {
   constexpr uint32_t kDimension = 8;
   IndexOptions options;
   options.dimension = kDimension;
   const auto index = MakeIndex(options);
   constexpr uint64_t kPoint = 1'000'000;
-  const std::vector<float> place(kDimension, 20.0f);  // Far from all other vectors.
+  const std::vector<float> far_vector(kDimension, 20.0f);  // Far from all other vectors.
   testing::PutAll(*index, ClusteredVectors(300, kDimension, 1));
   LinkAll(*index);
-  Slot slot = index->Put(place, kPoint).value();
+  Slot slot = index->Put(far_vector, kPoint).value();
 
   std::atomic<uint64_t> searches{0};
   ThreadGroup threads;
@@ -292,7 +292,7 @@ TEST(Stress, AReplacedPointIsNeverMissed) {
       search.k = 3;
       search.exact = kind == 1;
       if (kind == 2) search.filter = [](Slot) { return true; };
-      const auto hits = SearchOrDie(*index, place, search);
+      const auto hits = SearchOrDie(*index, far_vector, search);
       ASSERT_FALSE(hits.empty());
       ASSERT_EQ(hits[0].distance, 0.0f);
       ASSERT_GE(hits[0].label, kPoint);
@@ -301,7 +301,7 @@ TEST(Stress, AReplacedPointIsNeverMissed) {
   }
   uint64_t replacements = 0;
   while (replacements < 5000u * kScale || searches.load() < 500) {
-    const auto next = index->Put(place, kPoint + ++replacements);
+    const auto next = index->Put(far_vector, kPoint + ++replacements);
     ASSERT_TRUE(next.ok());
     index->Delete(slot);
     slot = *next;

@@ -18,7 +18,7 @@ UnindexedQueue::~UnindexedQueue() {
 void UnindexedQueue::Append(Slot slot) {
   const uint64_t position = end_.load(std::memory_order_relaxed);
   Chunk* chunk = end_chunk_.load(std::memory_order_relaxed);
-  if (!chunk->Holds(position)) {
+  if (!chunk->Contains(position)) {
     auto* next = new Chunk(position);
     chunk->next.store(next, std::memory_order_release);
     end_chunk_.store(next, std::memory_order_release);
@@ -42,7 +42,7 @@ UnindexedQueue::Cursor UnindexedQueue::End() const {
 size_t UnindexedQueue::Read(Cursor* cursor, size_t count_max, Slot* slots) const {
   size_t count = 0;
   while (count < count_max && cursor->position < end_.load(std::memory_order_acquire)) {
-    while (!cursor->chunk->Holds(cursor->position)) {
+    while (!cursor->chunk->Contains(cursor->position)) {
       cursor->chunk = cursor->chunk->next.load(std::memory_order_acquire);
     }
     const uint64_t offset = cursor->position - cursor->chunk->base;
@@ -55,7 +55,7 @@ size_t UnindexedQueue::Read(Cursor* cursor, size_t count_max, Slot* slots) const
 bool UnindexedQueue::Claim(Claimed* claimed) {
   MutexLock lock(mutex_);
   if (claimed_ == end_.load(std::memory_order_acquire)) return false;
-  while (!claim_chunk_->Holds(claimed_)) {
+  while (!claim_chunk_->Contains(claimed_)) {
     claim_chunk_ = claim_chunk_->next.load(std::memory_order_acquire);
   }
   claimed->position = claimed_;
@@ -69,14 +69,14 @@ void UnindexedQueue::Complete(const Claimed& claimed) {
   MutexLock lock(mutex_);
   Chunk* first = head_chunk_.load(std::memory_order_relaxed);
   Chunk* chunk = first;
-  while (!chunk->Holds(claimed.position)) chunk = chunk->next.load(std::memory_order_acquire);
+  while (!chunk->Contains(claimed.position)) chunk = chunk->next.load(std::memory_order_acquire);
   chunk->completed[claimed.position - chunk->base] = true;
 
   uint64_t head = head_.load(std::memory_order_relaxed);
   if (head != claimed.position) return;
   chunk = first;
   while (head < claimed_) {
-    while (!chunk->Holds(head)) chunk = chunk->next.load(std::memory_order_acquire);
+    while (!chunk->Contains(head)) chunk = chunk->next.load(std::memory_order_acquire);
     if (!chunk->completed[head - chunk->base]) break;
     ++head;
   }

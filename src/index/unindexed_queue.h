@@ -71,7 +71,7 @@ class UnindexedQueue {
   struct Chunk {
     explicit Chunk(uint64_t first) : base(first) {}
 
-    bool Holds(uint64_t position) const { return position - base < kChunkEntries; }
+    bool Contains(uint64_t position) const { return position - base < kChunkEntries; }
 
     const uint64_t base;  // Position of the first entry.
     std::array<std::atomic<Slot>, kChunkEntries> slots{};

@@ -40,7 +40,8 @@ struct IndexOptions {
   uint64_t seed = 1;                    // Seeds the assignment of node levels.
   uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
   const Clock* clock = &SystemClock();  // Times plans and checkpoints. Must outlive the index.
-  // The quantizer is not trained while its new codes do not fit. Null means unlimited.
+  // Quantizer training is postponed while the new codes would exceed this limit. Null means
+  // unlimited.
   MemoryLimit* memory = nullptr;
   // If not null, the index and its checkpoints hold only the graph and the codes, and full vectors
   // are read from here. A search then also returns the errors of these reads.
@@ -118,11 +119,11 @@ struct SearchOptions {
   // broken by slot.
   std::function<bool(uint64_t, uint64_t)> label_less;
   // A pagination cursor, like Lucene's searchAfter. Only hits after the cursor are returned: those
-  // with a worse score, and those with an equal score whose label satisfies `is_before` (none if it
-  // is empty). The index keeps no state between pages.
+  // with a worse score, and those with an equal score for which is_label_after(label) is true (none
+  // if the function is empty). The index keeps no state between pages.
   struct After {
     float score = 0;
-    std::function<bool(uint64_t label)> is_before;
+    std::function<bool(uint64_t label)> is_label_after;
   };
   std::optional<After> after;
 };
@@ -139,7 +140,8 @@ struct IndexStats {
   // Fraction of recent operations on codes that were too inaccurate and were repeated on
   // floats. Above 0.5, most operations start on floats.
   double fallback_rate = 0;
-  // The index has a VectorSource, but was loaded from a checkpoint with a copy of the vectors.
+  // Whether the index has a VectorSource but was loaded from a checkpoint with a copy of the
+  // vectors.
   bool has_oversized_checkpoint = false;
 };
 
@@ -184,7 +186,7 @@ class VectorIndex {
 
   // Returns the label of `slot`, which must be live. Apply thread only.
   virtual uint64_t Label(Slot slot) const = 0;
-  // Like Label, for the Fingerprint of the vector. Requires a VectorSource.
+  // Like Label, but returns the Fingerprint of the vector. Requires a VectorSource.
   virtual uint64_t FingerprintOf(Slot slot) const = 0;
 
   // Marks `slot`, which must be live, as deleted. Searches that start afterwards do not return it.
@@ -239,8 +241,9 @@ class VectorIndex {
   virtual Status WriteCheckpoint(const Snapshot& snapshot, const std::string& path,
                                  uint64_t bytes_per_second_max) const = 0;
 
-  // True once every vector deleted before `snapshot` has left the graph, so that no later
-  // checkpoint holds it. Until then, each call makes Consolidate ignore its threshold. Any thread.
+  // Returns true once every vector deleted before `snapshot` has been removed from the graph, so
+  // that no later checkpoint contains it. Until then, each call makes Consolidate ignore its
+  // threshold. Thread-safe.
   virtual bool PurgeDeleted(const Snapshot& snapshot) = 0;
   // Returns the labels of the vectors that keep sparsely used memory from being released. Putting
   // each again and deleting its old slot compacts the index. Thread-safe.

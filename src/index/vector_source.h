@@ -14,7 +14,7 @@ uint64_t Fingerprint(std::span<const float> vector);
 // Provides the full vectors of an index that does not store them itself (ADR 70). Thread-safe.
 //
 // A vector must be readable from before its Put until it is deleted and the searches that were
-// running then have finished. After that, the index does without it.
+// running then have finished. After that, the index no longer needs it.
 class VectorSource {
  public:
   virtual ~VectorSource() = default;

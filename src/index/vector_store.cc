@@ -169,7 +169,7 @@ bool VectorStore::Equal(Slot a, Slot b) const {
   return std::memcmp(Vector(a, &a_scratch), Vector(b, &b_scratch), float_stride_) == 0;
 }
 
-void VectorStore::Fetch(const std::byte* const* rows, size_t count) const {
+void VectorStore::PrefetchRows(const std::byte* const* rows, size_t count) const {
   for (size_t i = 0; i < count; ++i) Prefetch(rows[i]);
 }
 

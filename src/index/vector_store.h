@@ -94,7 +94,7 @@ class VectorStore {
   }
 
   // Prefetches rows before their distances are computed.
-  void Fetch(const std::byte* const* rows, size_t count) const;
+  void PrefetchRows(const std::byte* const* rows, size_t count) const;
 
   // Releases the memory of slots [first, first + count); see SlabArray::Discard. Requires an epoch
   // guard.

@@ -130,7 +130,7 @@ TEST(VectorStore, ConvertsOnlyTheAffectedSlab) {
   }
 }
 
-TEST(VectorStore, ARowStaysReadableWhileItsGuardIsHeld) {
+TEST(VectorStore, RowStaysReadableWhileGuardIsHeld) {
   EpochManager epochs;
   VectorStore store(kDimension, true, epochs);
   ASSERT_TRUE(store.Reserve(2).ok());

@@ -18,7 +18,7 @@ using testing::Vectors;
 constexpr uint32_t kDiskDimension = 128;
 constexpr size_t kDiskCount = 3000;  // More than the index caches.
 
-// Like a store, forgets a vector as soon as it is deleted.
+// A fake source. Like the real store, it cannot read a vector once it is deleted.
 struct MapSource final : VectorSource {
   StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
                       std::span<float> vector) const override {
@@ -73,7 +73,7 @@ class VectorsOnDisk : public ::testing::Test {
       }
     }
   }
-  static void ExpectAlike(const VectorIndex& a, const VectorIndex& b) {
+  static void ExpectSameResults(const VectorIndex& a, const VectorIndex& b) {
     for (const auto& query : ClusteredVectors(20, kDiskDimension, 3)) {
       for (const bool exact : {false, true}) {
         EXPECT_EQ(SearchOrDie(a, query, {.exact = exact}), SearchOrDie(b, query, {.exact = exact}));
@@ -97,7 +97,7 @@ TEST_F(VectorsOnDisk, ResultsMatchInMemoryIndexBeforeAndAfterACheckpoint) {
     const auto in_memory = testing::CreateOrDie(InMemory(OnDisk(metric)));
     Add(*on_disk, vectors);
     Add(*in_memory, vectors);
-    ExpectAlike(*on_disk, *in_memory);
+    ExpectSameResults(*on_disk, *in_memory);
     EXPECT_LE(on_disk->Stats().memory_bytes + float_bytes / 2, in_memory->Stats().memory_bytes);
 
     const auto loaded = Reload(*on_disk, on_disk->options());
@@ -105,7 +105,7 @@ TEST_F(VectorsOnDisk, ResultsMatchInMemoryIndexBeforeAndAfterACheckpoint) {
     EXPECT_FALSE(loaded->Stats().has_oversized_checkpoint);
     EXPECT_EQ(ReasonOf(VectorIndex::Load(in_memory->options(), file_.path()).status()),
               Reason::kInvalidArgument);
-    ExpectAlike(*loaded, *Reload(*in_memory, in_memory->options()));
+    ExpectSameResults(*loaded, *Reload(*in_memory, in_memory->options()));
   }
 }
 
@@ -132,7 +132,7 @@ TEST_F(VectorsOnDisk, LoadsACheckpointThatHoldsTheVectors) {
     Add(*in_memory, vectors);
     const auto loaded = Reload(*in_memory, OnDisk());
     EXPECT_TRUE(loaded->Stats().has_oversized_checkpoint);
-    ExpectAlike(*loaded, *Reload(*in_memory, in_memory->options()));
+    ExpectSameResults(*loaded, *Reload(*in_memory, in_memory->options()));
   }
 }
 
@@ -145,7 +145,7 @@ TEST_F(VectorsOnDisk, LoadReadsNoVectors) {
   EXPECT_EQ(ExternalVectors::TakeError(), OkStatus());
 }
 
-TEST_F(VectorsOnDisk, CheckpointRemembersThatIntegralCodesAreInexact) {
+TEST_F(VectorsOnDisk, CheckpointRecordsThatIntegralCodesAreLossy) {
   const auto index = testing::CreateOrDie(OnDisk());
   Vectors vectors = testing::ByteVectors(kDiskCount, kDiskDimension, 1);
   Add(*index, vectors);

@@ -442,7 +442,7 @@ void PointIndex::OrderByIds(const SearchQuery::Hit* after, index::SearchOptions*
   options->label_less = [this](uint64_t a, uint64_t b) { return LabelLess(a, b); };
   if (after == nullptr) return;
   // Compare ids, because the `after` point may have been deleted and then has no label.
-  options->after = {.score = after->score, .is_before = [this, after](uint64_t label) {
+  options->after = {.score = after->score, .is_label_after = [this, after](uint64_t label) {
                       return after->id < pool_->Resolve(label);
                     }};
 }

@@ -102,7 +102,7 @@ class CheckpointReader {
   void ReadList(Slot slot, int level, const std::byte* stored, std::vector<Slot>* list);
   uint64_t CheckDuplicates();
   uint64_t RestoreSlotStates();
-  void ChooseEntry();
+  void ChooseEntryPoint();
 
   IndexCore& core_;
   std::function<Status(uint64_t)> reserve_;

@@ -50,7 +50,7 @@ class CheckpointFile {
   }
 
   Status ReadPayload(const Block& block, std::vector<std::byte>* payload) const;
-  // Asks the OS to read the block ahead.
+  // Starts OS readahead for the block.
   void WillNeed(const Block& block) const;
 
  private:

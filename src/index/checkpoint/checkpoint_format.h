@@ -35,8 +35,7 @@ static_assert(sizeof(CheckpointHeader) == 56);
 
 enum class BlockType : uint32_t {
   // The quantizer: RangesPrefix, then for 8-bit codes `dimension` floats each for low and range,
-  // and
-  // for low-bit codes `dimension` floats for the centroid and one for the radius.
+  // and for low-bit codes `dimension` floats for the centroid and one for the radius.
   kRanges = 1,
   // One byte of SlotFlags per slot, then the 64-bit labels of the present slots, then their
   // vectors.

@@ -99,7 +99,7 @@ Status CheckpointReader::Read(const std::string& path) {
     return Corruption(
         fmt::format("checkpoint {}: vector counts do not match the header and end block", path));
   }
-  ChooseEntry();
+  ChooseEntryPoint();
   SpanningTreeRestorer(core_.graph, slot_count_).Run();
   return OkStatus();
 }
@@ -172,16 +172,16 @@ Status CheckpointReader::ForEachRun(const CheckpointFile& file, std::vector<Work
                                     ReadRun read) {
   const bool reads_vectors = read == &CheckpointReader::ReadVectors;
   const std::vector<CheckpointFile::Run>& runs = file.runs();
-  const auto announce = [&](size_t i) {
+  const auto read_ahead = [&](size_t i) {
     if (i < runs.size()) file.WillNeed(reads_vectors ? runs[i].vectors : runs[i].links);
   };
-  for (size_t i = 0; i < kReadAhead; ++i) announce(i);
+  for (size_t i = 0; i < kReadAhead; ++i) read_ahead(i);
   std::atomic<size_t> next{0};
   std::vector<Status> results(workers->size());
   RunInParallel("index-load", static_cast<int>(workers->size()), [&](int number) {
     const auto w = static_cast<size_t>(number);
     for (size_t i = next++; i < runs.size() && results[w].ok(); i = next++) {
-      announce(i + kReadAhead);
+      read_ahead(i + kReadAhead);
       results[w] = (this->*read)(file, runs[i], &(*workers)[w]);
       if (!results[w].ok()) next = runs.size();  // Stop the other threads.
     }
@@ -356,12 +356,12 @@ uint64_t CheckpointReader::RestoreSlotStates() {
     const bool linked = flags & kSlotLinked;
     const bool live = flags & kSlotLive;
     const bool weak = linked && (flags & kSlotWeak);
-    const bool settled = !live || (linked && !weak);
+    const bool needs_link = live && (!linked || weak);
     core_.graph.RestoreState(
         slot, static_cast<uint8_t>(Graph::kUsed | (linked ? Graph::kLinked : 0) |
                                    (live ? 0 : Graph::kDead) | (weak ? Graph::kWeak : 0) |
                                    (flags & kSlotDuplicate ? Graph::kDuplicate : 0) |
-                                   (settled ? Graph::kDequeued : 0)));
+                                   (needs_link ? 0 : Graph::kDequeued)));
     if (live) {
       core_.live.Set(slot);
       ++live_count;
@@ -369,14 +369,14 @@ uint64_t CheckpointReader::RestoreSlotStates() {
     } else {
       dead_.push_back(slot);
     }
-    if (!settled) core_.unindexed.Append(slot);
+    if (needs_link) core_.unindexed.Append(slot);
   }
   core_.unindexed_vector_count.store(pending);
   return live_count;
 }
 
-void CheckpointReader::ChooseEntry() {
-  Graph::Entry best;
+void CheckpointReader::ChooseEntryPoint() {
+  Graph::EntryPoint best;
   bool best_is_live = false;
   for (uint64_t i = 0; i < slot_count_; ++i) {
     const auto slot = static_cast<Slot>(i);
@@ -389,7 +389,7 @@ void CheckpointReader::ChooseEntry() {
       best_is_live = is_live;
     }
   }
-  core_.graph.set_entry(best);
+  core_.graph.set_entry_point(best);
 }
 
 }  // namespace vectron::index

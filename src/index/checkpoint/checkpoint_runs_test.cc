@@ -34,7 +34,7 @@ struct Parts {
   std::vector<Block> blocks;
 };
 
-Parts PartsOf(const std::string& file) {
+Parts SplitFile(const std::string& file) {
   Parts parts;
   std::memcpy(&parts.header, file.data(), sizeof(parts.header));
   for (size_t at = sizeof(parts.header); at < file.size();) {
@@ -50,7 +50,7 @@ Parts PartsOf(const std::string& file) {
 
 // Serializes `parts` with valid checksums and sizes, so that only block order and contents can be
 // invalid.
-std::string FileOf(Parts parts) {
+std::string JoinFile(Parts parts) {
   parts.header.hash = XXH3_64bits(&parts.header, offsetof(CheckpointHeader, hash));
   std::string file(reinterpret_cast<const char*>(&parts.header), sizeof(parts.header));
   for (Block& block : parts.blocks) {
@@ -95,8 +95,8 @@ class CheckpointRuns : public ::testing::Test {
     return options;
   }
 
-  static size_t VectorsOf(size_t run) { return 1 + 2 * run; }
-  static size_t LinksOf(size_t run) { return 2 + 2 * run; }
+  static size_t VectorBlockIndex(size_t run) { return 1 + 2 * run; }
+  static size_t LinkBlockIndex(size_t run) { return 2 + 2 * run; }
 
   StatusOr<std::unique_ptr<VectorIndex>> Load(const std::string& content) {
     WriteFile(file_.path(), content);
@@ -104,9 +104,9 @@ class CheckpointRuns : public ::testing::Test {
   }
 
   void ExpectCorrupt(const std::function<void(Parts*)>& change) {
-    Parts parts = PartsOf(*content_);
+    Parts parts = SplitFile(*content_);
     change(&parts);
-    EXPECT_EQ(ReasonOf(Load(FileOf(std::move(parts))).status()), Reason::kCorruption);
+    EXPECT_EQ(ReasonOf(Load(JoinFile(std::move(parts))).status()), Reason::kCorruption);
   }
 
   static Vectors* vectors_;
@@ -120,14 +120,14 @@ VectorIndex* CheckpointRuns::index_ = nullptr;
 std::string* CheckpointRuns::content_ = nullptr;
 
 TEST_F(CheckpointRuns, FixtureHasExpectedLayout) {
-  const Parts parts = PartsOf(*content_);
+  const Parts parts = SplitFile(*content_);
   ASSERT_EQ(parts.blocks.size(), 1 + 2 * kRuns + 1);
   EXPECT_EQ(parts.blocks[0].header.type, BlockType::kRanges);
   for (size_t run = 0; run < kRuns; ++run) {
-    EXPECT_EQ(parts.blocks[VectorsOf(run)].header.type, BlockType::kFloats);
-    EXPECT_EQ(parts.blocks[LinksOf(run)].header.type, BlockType::kLinks);
+    EXPECT_EQ(parts.blocks[VectorBlockIndex(run)].header.type, BlockType::kFloats);
+    EXPECT_EQ(parts.blocks[LinkBlockIndex(run)].header.type, BlockType::kLinks);
   }
-  EXPECT_TRUE(FileOf(parts) == *content_);
+  EXPECT_TRUE(JoinFile(parts) == *content_);
 }
 
 TEST_F(CheckpointRuns, LoadsAllRuns) {
@@ -151,14 +151,14 @@ TEST_F(CheckpointRuns, LoadsAllRuns) {
 TEST_F(CheckpointRuns, RejectsReorderedRuns) {
   for (size_t run = 0; run + 1 < kRuns; ++run) {
     ExpectCorrupt([&](Parts* parts) {
-      std::swap(parts->blocks[VectorsOf(run)], parts->blocks[VectorsOf(run + 1)]);
-      std::swap(parts->blocks[LinksOf(run)], parts->blocks[LinksOf(run + 1)]);
+      std::swap(parts->blocks[VectorBlockIndex(run)], parts->blocks[VectorBlockIndex(run + 1)]);
+      std::swap(parts->blocks[LinkBlockIndex(run)], parts->blocks[LinkBlockIndex(run + 1)]);
     });
     ExpectCorrupt([&](Parts* parts) {
-      std::swap(parts->blocks[LinksOf(run)], parts->blocks[LinksOf(run + 1)]);
+      std::swap(parts->blocks[LinkBlockIndex(run)], parts->blocks[LinkBlockIndex(run + 1)]);
     });
     ExpectCorrupt([&](Parts* parts) {
-      std::swap(parts->blocks[VectorsOf(run)], parts->blocks[LinksOf(run)]);
+      std::swap(parts->blocks[VectorBlockIndex(run)], parts->blocks[LinkBlockIndex(run)]);
     });
   }
 }
@@ -168,11 +168,11 @@ TEST_F(CheckpointRuns, RejectsWrongSlotRanges) {
     for (const int64_t by : {-1, 1}) {
       for (const bool vectors : {false, true}) {
         ExpectCorrupt([&](Parts* parts) {
-          parts->blocks[vectors ? VectorsOf(run) : LinksOf(run)].header.first_slot +=
+          parts->blocks[vectors ? VectorBlockIndex(run) : LinkBlockIndex(run)].header.first_slot +=
               static_cast<uint64_t>(by);
         });
         ExpectCorrupt([&](Parts* parts) {
-          parts->blocks[vectors ? VectorsOf(run) : LinksOf(run)].header.slot_count +=
+          parts->blocks[vectors ? VectorBlockIndex(run) : LinkBlockIndex(run)].header.slot_count +=
               static_cast<uint64_t>(by);
         });
       }
@@ -182,10 +182,10 @@ TEST_F(CheckpointRuns, RejectsWrongSlotRanges) {
   for (size_t run = 0; run + 1 < kRuns; ++run) {
     for (const int64_t by : {-1, 1}) {
       ExpectCorrupt([&](Parts* parts) {
-        for (const size_t block : {VectorsOf(run), LinksOf(run)}) {
+        for (const size_t block : {VectorBlockIndex(run), LinkBlockIndex(run)}) {
           parts->blocks[block].header.slot_count += static_cast<uint64_t>(by);
         }
-        for (const size_t block : {VectorsOf(run + 1), LinksOf(run + 1)}) {
+        for (const size_t block : {VectorBlockIndex(run + 1), LinkBlockIndex(run + 1)}) {
           parts->blocks[block].header.first_slot += static_cast<uint64_t>(by);
           parts->blocks[block].header.slot_count -= static_cast<uint64_t>(by);
         }
@@ -196,7 +196,7 @@ TEST_F(CheckpointRuns, RejectsWrongSlotRanges) {
 
 TEST_F(CheckpointRuns, RejectsMissingOrExtraRuns) {
   for (const size_t run : {size_t{0}, kRuns / 2, kRuns - 1}) {
-    const auto at = static_cast<std::ptrdiff_t>(VectorsOf(run));
+    const auto at = static_cast<std::ptrdiff_t>(VectorBlockIndex(run));
     ExpectCorrupt([&](Parts* parts) {
       parts->blocks.erase(parts->blocks.begin() + at, parts->blocks.begin() + at + 2);
     });
@@ -226,17 +226,17 @@ TEST_F(CheckpointRuns, RejectsMissingOrExtraRuns) {
 TEST_F(CheckpointRuns, DetectsCorruptionInAnyRun) {
   Random random(1);
   size_t at = sizeof(CheckpointHeader);
-  for (const Block& block : PartsOf(*content_).blocks) {
+  for (const Block& block : SplitFile(*content_).blocks) {
     at += sizeof(BlockHeader);
     std::string flipped = *content_;
-    const size_t place = at + random.Below(block.payload.size());
-    flipped[place] = static_cast<char>(flipped[place] ^ (1 << random.Below(8)));
-    EXPECT_EQ(ReasonOf(Load(flipped).status()), Reason::kCorruption) << place;
+    const size_t position = at + random.Below(block.payload.size());
+    flipped[position] = static_cast<char>(flipped[position] ^ (1 << random.Below(8)));
+    EXPECT_EQ(ReasonOf(Load(flipped).status()), Reason::kCorruption) << position;
     at += block.payload.size();
   }
   // Corrupt all runs.
   ExpectCorrupt([](Parts* parts) {
-    for (size_t run = 0; run < kRuns; ++run) parts->blocks[VectorsOf(run)].payload[0] = 77;
+    for (size_t run = 0; run < kRuns; ++run) parts->blocks[VectorBlockIndex(run)].payload[0] = 77;
   });
 }
 
@@ -244,7 +244,7 @@ TEST_F(CheckpointRuns, DetectsCorruptionInAnyRun) {
 TEST_F(CheckpointRuns, PreservesLinksAcrossRuns) {
   uint64_t forward_count = 0;
   uint64_t backward_count = 0;
-  const Block block = PartsOf(*content_).blocks[LinksOf(1)];
+  const Block block = SplitFile(*content_).blocks[LinkBlockIndex(1)];
   for (size_t at = 0; at < block.payload.size(); at += sizeof(Slot)) {
     Slot link = kNoSlot;
     std::memcpy(&link, block.payload.data() + at, sizeof(link));
@@ -258,7 +258,7 @@ TEST_F(CheckpointRuns, PreservesLinksAcrossRuns) {
   const auto index = Load(*content_);
   ASSERT_TRUE(index.ok()) << index.status();
   ASSERT_TRUE((*index)->WriteCheckpoint(*(*index)->TakeSnapshot(), file_.path(), 0).ok());
-  EXPECT_TRUE(PartsOf(ReadFile(file_.path())).blocks[LinksOf(1)].payload == block.payload);
+  EXPECT_TRUE(SplitFile(ReadFile(file_.path())).blocks[LinkBlockIndex(1)].payload == block.payload);
 }
 
 }  // namespace

@@ -276,13 +276,14 @@ class CheckpointCorruption : public ::testing::Test {
     }
   }
 
-  Reason LoadOf(const std::string& content) {
+  Reason LoadError(const std::string& content) {
     WriteFile(file_.path(), content);
     return ReasonOf(VectorIndex::Load(options_, file_.path()).status());
   }
 
   // Modifies a block and recomputes its checksums.
-  std::string Forged(size_t block, const std::function<void(BlockHeader*, char* payload)>& change) {
+  std::string WithModifiedBlock(size_t block,
+                                const std::function<void(BlockHeader*, char* payload)>& change) {
     std::string content = content_;
     BlockHeader header;
     char* at = content.data() + blocks_[block];
@@ -302,7 +303,7 @@ class CheckpointCorruption : public ::testing::Test {
   std::vector<size_t> blocks_;
 };
 
-TEST_F(CheckpointCorruption, IntactFileLoads) { EXPECT_EQ(LoadOf(content_), Reason::kNone); }
+TEST_F(CheckpointCorruption, IntactFileLoads) { EXPECT_EQ(LoadError(content_), Reason::kNone); }
 
 TEST_F(CheckpointCorruption, AnyTruncationIsDetected) {
   std::vector<size_t> lengths = {0, 1, 8, sizeof(CheckpointHeader) - 1, content_.size() - 1};
@@ -315,34 +316,36 @@ TEST_F(CheckpointCorruption, AnyTruncationIsDetected) {
   for (size_t length = 100; length < content_.size(); length += 997) lengths.push_back(length);
   for (const size_t length : lengths) {
     if (length >= content_.size()) continue;
-    EXPECT_EQ(LoadOf(content_.substr(0, length)), Reason::kCorruption) << length;
+    EXPECT_EQ(LoadError(content_.substr(0, length)), Reason::kCorruption) << length;
   }
-  EXPECT_EQ(LoadOf(content_ + "x"), Reason::kCorruption);
+  EXPECT_EQ(LoadError(content_ + "x"), Reason::kCorruption);
 }
 
 TEST_F(CheckpointCorruption, AnyFlippedBitIsDetected) {
   Random random(1);
-  std::vector<size_t> places;
-  for (size_t i = 0; i < sizeof(CheckpointHeader); ++i) places.push_back(i);
+  std::vector<size_t> positions;
+  for (size_t i = 0; i < sizeof(CheckpointHeader); ++i) positions.push_back(i);
   for (const size_t block : blocks_) {
     for (size_t i = 0; i < sizeof(BlockHeader) + 4 && block + i < content_.size(); ++i) {
-      places.push_back(block + i);
+      positions.push_back(block + i);
     }
   }
-  for (int i = 0; i < 200; ++i) places.push_back(random.Below(content_.size()));
-  for (const size_t place : places) {
+  for (int i = 0; i < 200; ++i) positions.push_back(random.Below(content_.size()));
+  for (const size_t position : positions) {
     std::string flipped = content_;
-    flipped[place] = static_cast<char>(flipped[place] ^ (1 << random.Below(8)));
-    EXPECT_EQ(LoadOf(flipped), Reason::kCorruption) << place;
+    flipped[position] = static_cast<char>(flipped[position] ^ (1 << random.Below(8)));
+    EXPECT_EQ(LoadError(flipped), Reason::kCorruption) << position;
   }
 }
 
-TEST_F(CheckpointCorruption, AMissingOrRepeatedBlockIsDetected) {
+TEST_F(CheckpointCorruption, MissingOrRepeatedBlockIsDetected) {
   for (size_t i = 0; i < blocks_.size(); ++i) {
     const size_t begin = blocks_[i];
     const size_t end = i + 1 < blocks_.size() ? blocks_[i + 1] : content_.size();
-    EXPECT_EQ(LoadOf(content_.substr(0, begin) + content_.substr(end)), Reason::kCorruption) << i;
-    EXPECT_EQ(LoadOf(content_.substr(0, end) + content_.substr(begin)), Reason::kCorruption) << i;
+    EXPECT_EQ(LoadError(content_.substr(0, begin) + content_.substr(end)), Reason::kCorruption)
+        << i;
+    EXPECT_EQ(LoadError(content_.substr(0, end) + content_.substr(begin)), Reason::kCorruption)
+        << i;
   }
 }
 
@@ -353,14 +356,14 @@ TEST_F(CheckpointCorruption, OtherVersionIsIncompatibleFormat) {
   header.version = kCheckpointVersion + 1;
   header.hash = XXH3_64bits(&header, offsetof(CheckpointHeader, hash));
   std::memcpy(other.data(), &header, sizeof(header));
-  EXPECT_EQ(LoadOf(other), Reason::kIncompatibleFormat);
+  EXPECT_EQ(LoadError(other), Reason::kIncompatibleFormat);
 }
 
 // With valid checksums, only the reader's own validation can detect the corruption.
 TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
   const auto expect_rejected = [&](size_t block,
                                    const std::function<void(BlockHeader*, char*)>& change) {
-    EXPECT_EQ(LoadOf(Forged(block, change)), Reason::kCorruption) << block;
+    EXPECT_EQ(LoadError(WithModifiedBlock(block, change)), Reason::kCorruption) << block;
   };
   constexpr size_t kRanges = 0;
   constexpr size_t kVectors = 1;
@@ -392,7 +395,7 @@ TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
 
 // If a list shrinks while it is being written, stale entries can follow its terminator.
 TEST_F(CheckpointCorruption, LinksAfterTheEndOfAListAreDropped) {
-  const std::string forged = Forged(2, [](BlockHeader* header, char* payload) {
+  const std::string modified = WithModifiedBlock(2, [](BlockHeader* header, char* payload) {
     for (size_t at = 0; at + sizeof(Slot) <= header->payload_bytes; at += sizeof(Slot)) {
       Slot link = kNoSlot;
       std::memcpy(&link, payload + at, sizeof(link));
@@ -401,7 +404,7 @@ TEST_F(CheckpointCorruption, LinksAfterTheEndOfAListAreDropped) {
       std::memcpy(payload + at, &link, sizeof(link));
     }
   });
-  WriteFile(file_.path(), forged);
+  WriteFile(file_.path(), modified);
   const auto loaded = VectorIndex::Load(options_, file_.path());
   ASSERT_TRUE(loaded.ok());
   PutAll(**loaded, ClusteredVectors(200, 6, 5));
@@ -410,7 +413,7 @@ TEST_F(CheckpointCorruption, LinksAfterTheEndOfAListAreDropped) {
 }
 
 TEST_F(CheckpointCorruption, DanglingLinksAreDropped) {
-  const std::string forged = Forged(2, [](BlockHeader* header, char* payload) {
+  const std::string modified = WithModifiedBlock(2, [](BlockHeader* header, char* payload) {
     Random random(1);
     for (size_t at = 0; at + sizeof(Slot) <= header->payload_bytes; at += sizeof(Slot)) {
       if (random.Below(4) != 0) continue;
@@ -418,7 +421,7 @@ TEST_F(CheckpointCorruption, DanglingLinksAreDropped) {
       std::memcpy(payload + at, &link, sizeof(link));
     }
   });
-  WriteFile(file_.path(), forged);
+  WriteFile(file_.path(), modified);
   const auto loaded = VectorIndex::Load(options_, file_.path());
   ASSERT_TRUE(loaded.ok());
   LinkAll(**loaded);

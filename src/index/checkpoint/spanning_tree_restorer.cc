@@ -8,21 +8,21 @@
 namespace vectron::index {
 
 void SpanningTreeRestorer::Run() {
-  constexpr uint64_t kAhead = 16;  // Prefetch distance, in nodes.
+  constexpr uint64_t kPrefetchDistance = 16;  // Prefetch distance, in nodes.
   union_find_.resize(slot_count_);
   std::iota(union_find_.begin(), union_find_.end(), Slot{0});
   children_.resize(slot_count_);
   std::vector<Slot> roots;
   for (uint64_t i = 0; i < slot_count_; ++i) {
-    if (IsLinked(i + kAhead)) {
-      const Slot next = graph_.Parent(static_cast<Slot>(i + kAhead));
+    if (IsLinked(i + kPrefetchDistance)) {
+      const Slot next = graph_.Parent(static_cast<Slot>(i + kPrefetchDistance));
       if (next < slot_count_) PrefetchLinks(graph_, next);
     }
     if (!IsLinked(i)) continue;
     const auto slot = static_cast<Slot>(i);
     const Slot parent = graph_.Parent(slot);
-    if (IsLinked(parent) && children_[parent] < graph_.children_max() && Links(parent, slot) &&
-        Links(slot, parent) && FindSet(parent) != FindSet(slot)) {
+    if (IsLinked(parent) && children_[parent] < graph_.children_max() && HasLink(parent, slot) &&
+        HasLink(slot, parent) && FindSet(parent) != FindSet(slot)) {
       ++children_[parent];
       union_find_[FindSet(slot)] = FindSet(parent);
     } else {
@@ -53,7 +53,7 @@ void SpanningTreeRestorer::ChainDuplicate(Slot first, Slot duplicate) {
   graph_.SetLinks(first, 0, links);
 }
 
-bool SpanningTreeRestorer::Links(Slot from, Slot to) const {
+bool SpanningTreeRestorer::HasLink(Slot from, Slot to) const {
   bool found = false;
   graph_.ForEachLink(from, 0, [&](Slot other) { found = found || other == to; });
   return found;

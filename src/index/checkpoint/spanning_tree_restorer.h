@@ -26,7 +26,7 @@ class SpanningTreeRestorer {
                                   (Graph::kLinked | Graph::kDuplicate)) == Graph::kLinked;
   }
   void ChainDuplicate(Slot first, Slot duplicate);
-  bool Links(Slot from, Slot to) const;
+  bool HasLink(Slot from, Slot to) const;
   // Union-find: returns the representative of the subtree that contains `slot`.
   Slot FindSet(Slot slot);
   void AttachSubtree(Slot slot);

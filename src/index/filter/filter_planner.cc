@@ -18,9 +18,9 @@ constexpr double kTwoHopExpansions = 2.5;
 // With fewer matches within two hops, the subgraph of matches becomes too disconnected.
 constexpr double kTwoHopMatchesMin = 28;
 
-double Selectivity(const FilterTask& task) {
-  const double linked = static_cast<double>(std::max<uint64_t>(task.linked, 1));
-  return std::min(static_cast<double>(std::max<uint64_t>(task.matches, 1)) / linked, 1.0);
+double Selectivity(const FilterStats& stats) {
+  const double linked = static_cast<double>(std::max<uint64_t>(stats.linked, 1));
+  return std::min(static_cast<double>(std::max<uint64_t>(stats.matches, 1)) / linked, 1.0);
 }
 
 // Below this selectivity, even clustered matches are so fragmented that a graph search misses some.
@@ -30,9 +30,9 @@ constexpr double kClusteredSelectivityMin = 0.005;
 constexpr uint64_t kClusteredCountMin = 1600;
 
 // Returns the selectivity that a traversal of the matches encounters.
-double EffectiveSelectivity(const FilterTask& task) {
-  const double selectivity = Selectivity(task);
-  return CanSearchClustered(task) ? std::max(selectivity, task.local_selectivity) : selectivity;
+double EffectiveSelectivity(const FilterStats& stats) {
+  const double selectivity = Selectivity(stats);
+  return CanSearchClustered(stats) ? std::max(selectivity, stats.local_selectivity) : selectivity;
 }
 
 }  // namespace
@@ -64,57 +64,57 @@ double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t s
   return fraction >= kPassedMin ? fraction : 0;
 }
 
-double CostOf(FilterPlan plan, const FilterTask& task, const PlanCosts& costs) {
-  const double matches = static_cast<double>(std::max<uint64_t>(task.matches, 1));
-  const double linked = static_cast<double>(std::max<uint64_t>(task.linked, 1));
-  const double ef = static_cast<double>(task.ef);
-  const double degree = task.degree;
+double CostOf(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs) {
+  const double matches = static_cast<double>(std::max<uint64_t>(stats.matches, 1));
+  const double linked = static_cast<double>(std::max<uint64_t>(stats.linked, 1));
+  const double ef = static_cast<double>(stats.ef);
+  const double degree = stats.degree;
   switch (plan) {
     case FilterPlan::kScan: {
-      const double row = costs.ScanRow(matches * static_cast<double>(task.row_bytes));
-      return (task.has_bitmap_filter ? 0 : linked * costs.filter_check) +
+      const double row = costs.ScanRow(matches * static_cast<double>(stats.row_bytes));
+      return (stats.has_bitmap_filter ? 0 : linked * costs.filter_check) +
              matches * (kScanMatch + row);
     }
     case FilterPlan::kTwoHop: {
       const double checked_count =
-          std::min(kRevisitFactor * degree / EffectiveSelectivity(task), degree * degree);
+          std::min(kRevisitFactor * degree / EffectiveSelectivity(stats), degree * degree);
       return ef * (kTwoHopExpansions * costs.expand + checked_count * costs.filter_check);
     }
     case FilterPlan::kInline:
     case FilterPlan::kAuto:
       break;
   }
-  return std::min(ef / Selectivity(task), linked) * kInlineExpansions * costs.expand;
+  return std::min(ef / Selectivity(stats), linked) * kInlineExpansions * costs.expand;
 }
 
-bool CanSearchClustered(const FilterTask& task) {
-  return task.matches >= kClusteredCountMin && Selectivity(task) >= kClusteredSelectivityMin;
+bool CanSearchClustered(const FilterStats& stats) {
+  return stats.matches >= kClusteredCountMin && Selectivity(stats) >= kClusteredSelectivityMin;
 }
 
-size_t NodesToProbe(FilterPlan plan, const FilterTask& task, const PlanCosts& costs) {
+size_t NodesToProbe(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs) {
   constexpr double kDivisor = 32;  // Spend 1/32 of the plan's cost on probing.
   // Descending to the start node costs about a dozen expansions.
   constexpr double kPlanNodesMin = 160;
   if (plan == FilterPlan::kInline) return kProbeNodesMin;
-  const double ef = static_cast<double>(task.ef);
-  const double nodes = CostOf(plan, task, costs) / (kInlineExpansions * costs.expand);
+  const double ef = static_cast<double>(stats.ef);
+  const double nodes = CostOf(plan, stats, costs) / (kInlineExpansions * costs.expand);
   if (nodes < std::max(ef, kPlanNodesMin)) return 0;
-  if (task.has_bitmap_filter) return kProbeNodesMin;
+  if (stats.has_bitmap_filter) return kProbeNodesMin;
   return std::max(static_cast<size_t>(std::min(nodes / kDivisor, ef)), kProbeNodesMin);
 }
 
-bool IsSmall(const FilterTask& task) {
+bool HasFewMatches(const FilterStats& stats) {
   // Distance computations per expanded node in a graph search.
   constexpr uint64_t kRowsPerNode = 8;
-  return task.has_bitmap_filter && task.matches <= kRowsPerNode * task.ef;
+  return stats.has_bitmap_filter && stats.matches <= kRowsPerNode * stats.ef;
 }
 
-FilterPlan ChoosePlan(const FilterTask& task, const PlanCosts& costs) {
-  const double within_two_hops = EffectiveSelectivity(task) * task.degree * task.degree;
+FilterPlan ChoosePlan(const FilterStats& stats, const PlanCosts& costs) {
+  const double within_two_hops = EffectiveSelectivity(stats) * stats.degree * stats.degree;
   FilterPlan best = FilterPlan::kScan;
   for (const FilterPlan plan : {FilterPlan::kTwoHop, FilterPlan::kInline}) {
     if (plan == FilterPlan::kTwoHop && within_two_hops < kTwoHopMatchesMin) continue;
-    if (CostOf(plan, task, costs) < CostOf(best, task, costs)) best = plan;
+    if (CostOf(plan, stats, costs) < CostOf(best, stats, costs)) best = plan;
   }
   return best;
 }

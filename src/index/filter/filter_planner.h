@@ -9,8 +9,8 @@
 
 namespace vectron::index {
 
-// The planner's description of a filtered search.
-struct FilterTask {
+// The planner's input: statistics of one filtered search.
+struct FilterStats {
   uint64_t matches = 0;            // Estimated number of matches.
   uint64_t linked = 1;             // Number of nodes in the graph.
   size_t ef = 1;                   // Approximate number of matches to collect.
@@ -24,29 +24,29 @@ struct FilterTask {
 
 // Returns true if there are so few matches that a scan is cheapest on any hardware. A graph search
 // would compute as many distances, with random memory access.
-bool IsSmall(const FilterTask& task);
+bool HasFewMatches(const FilterStats& stats);
 
 // Returns true if there are enough matches for a graph search to find them, provided that they are
 // clustered.
-bool CanSearchClustered(const FilterTask& task);
+bool CanSearchClustered(const FilterStats& stats);
 
 // Returns the cheapest plan that is expected to find the matches. Only the ratios of the costs
 // matter; see docs/adr/0012.
-FilterPlan ChoosePlan(const FilterTask& task, const PlanCosts& costs);
+FilterPlan ChoosePlan(const FilterStats& stats, const PlanCosts& costs);
 
-// Minimum number of nodes to expand to tell whether most nodes near the query match.
+// Minimum number of nodes to expand to determine whether most nodes near the query match.
 inline constexpr size_t kProbeNodesMin = 4;
-// Returns how many nodes near the query to probe before running `plan`, or 0 if probing cannot pay
-// off. If most of them match, inline filtering is much cheaper than `plan`, regardless of the
-// global selectivity. Costlier plans get a larger probe.
-size_t NodesToProbe(FilterPlan plan, const FilterTask& task, const PlanCosts& costs);
+// Returns how many nodes near the query to probe before running `plan`, or 0 if probing would cost
+// more than it can save. If most of them match, inline filtering is much cheaper than `plan`,
+// regardless of the global selectivity. Costlier plans get a larger probe.
+size_t NodesToProbe(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs);
 
-// Estimates FilterTask::local_selectivity from a sample of matches, at a small fraction of the cost
-// of testing every slot. Returns 0 if the sample is too small or contains a match without matching
-// neighbors.
+// Estimates FilterStats::local_selectivity from a sample of matches, at a small fraction of the
+// cost of testing every slot. Returns 0 if the sample is too small or contains a match without
+// matching neighbors.
 double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t slot_count);
 
 // Returns the estimated cost of `plan`, in nanoseconds.
-double CostOf(FilterPlan plan, const FilterTask& task, const PlanCosts& costs);
+double CostOf(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs);
 
 }  // namespace vectron::index

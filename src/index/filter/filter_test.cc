@@ -132,81 +132,83 @@ TEST_F(SlotFilterTest, EstimatesMatchCount) {
 }
 
 TEST(FilterPlanner, ChoosesPlanBySelectivity) {
-  FilterTask task{
+  FilterStats stats{
       .linked = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128, .has_bitmap_filter = true};
-  const PlanCosts costs = DefaultCosts(task.row_bytes, task.degree);
-  task.matches = 0;
-  EXPECT_TRUE(IsSmall(task));
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
-  task.matches = 1'000;
-  EXPECT_TRUE(IsSmall(task));
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
-  task.matches = 200'000;
-  EXPECT_FALSE(IsSmall(task));
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kTwoHop);
-  task.matches = 950'000;
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kInline);
+  const PlanCosts costs = DefaultCosts(stats.row_bytes, stats.degree);
+  stats.matches = 0;
+  EXPECT_TRUE(HasFewMatches(stats));
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
+  stats.matches = 1'000;
+  EXPECT_TRUE(HasFewMatches(stats));
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
+  stats.matches = 200'000;
+  EXPECT_FALSE(HasFewMatches(stats));
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kTwoHop);
+  stats.matches = 950'000;
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kInline);
   // Evaluating the predicate for every slot costs more than a graph search.
-  task.has_bitmap_filter = false;
-  task.linked = 100'000'000;
-  task.matches = 2'000'000;
-  EXPECT_NE(ChoosePlan(task, costs), FilterPlan::kScan);
-  task.matches = 1'000;
-  EXPECT_FALSE(IsSmall(task));
+  stats.has_bitmap_filter = false;
+  stats.linked = 100'000'000;
+  stats.matches = 2'000'000;
+  EXPECT_NE(ChoosePlan(stats, costs), FilterPlan::kScan);
+  stats.matches = 1'000;
+  EXPECT_FALSE(HasFewMatches(stats));
 }
 
 // Plans the same search with the costs of different hardware.
 TEST(FilterPlanner, PlanDependsOnCosts) {
-  const FilterTask task{.matches = 40'000,
-                        .linked = 1'000'000,
-                        .ef = 128,
-                        .degree = 32,
-                        .row_bytes = 128,
-                        .has_bitmap_filter = true};
-  PlanCosts costs{.scan_row = {5, 10}, .far_scan_row = 40, .expand = 1000, .filter_check = 4};
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kTwoHop);
-  costs.far_scan_row = 10;  // All rows fit in the cache.
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
-  costs.far_scan_row = 40;
+  const FilterStats stats{.matches = 40'000,
+                          .linked = 1'000'000,
+                          .ef = 128,
+                          .degree = 32,
+                          .row_bytes = 128,
+                          .has_bitmap_filter = true};
+  PlanCosts costs{.scan_row = {5, 10}, .uncached_scan_row = 40, .expand = 1000, .filter_check = 4};
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kTwoHop);
+  costs.uncached_scan_row = 10;  // All rows fit in the cache.
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
+  costs.uncached_scan_row = 40;
   costs.expand = 10'000;
   costs.filter_check = 20;
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
 }
 
 // A few matches do not require a scan if they are clustered.
 TEST(FilterPlanner, UsesTwoHopForClusteredMatches) {
-  FilterTask task{
+  FilterStats stats{
       .matches = 10'000, .linked = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128};
-  const PlanCosts costs = DefaultCosts(task.row_bytes, task.degree);
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
-  task.local_selectivity = 0.3;
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kTwoHop);
-  task.matches = 1'000;  // A graph search would miss some of these.
-  EXPECT_EQ(ChoosePlan(task, costs), FilterPlan::kScan);
+  const PlanCosts costs = DefaultCosts(stats.row_bytes, stats.degree);
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
+  stats.local_selectivity = 0.3;
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kTwoHop);
+  stats.matches = 1'000;  // A graph search would miss some of these.
+  EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
 }
 
 TEST(FilterPlanner, ProbesNearQueryOnlyWhenRelativelyCheap) {
-  FilterTask task{.matches = 10'000, .linked = 1'000'000, .ef = 128, .degree = 32};
-  const PlanCosts costs{.scan_row = {5, 10}, .far_scan_row = 40, .expand = 1000, .filter_check = 4};
-  const size_t nodes = NodesToProbe(FilterPlan::kScan, task, costs);
+  FilterStats stats{.matches = 10'000, .linked = 1'000'000, .ef = 128, .degree = 32};
+  const PlanCosts costs{
+      .scan_row = {5, 10}, .uncached_scan_row = 40, .expand = 1000, .filter_check = 4};
+  const size_t nodes = NodesToProbe(FilterPlan::kScan, stats, costs);
   EXPECT_GT(nodes, kProbeNodesMin);
-  EXPECT_LE(static_cast<double>(nodes) * costs.expand, CostOf(FilterPlan::kScan, task, costs) / 16);
-  task.linked = 100'000'000;
-  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, task, costs), task.ef);
-  task.linked = 20'000;
-  task.matches = 200;
-  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, task, costs), 0u);
+  EXPECT_LE(static_cast<double>(nodes) * costs.expand,
+            CostOf(FilterPlan::kScan, stats, costs) / 16);
+  stats.linked = 100'000'000;
+  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, stats, costs), stats.ef);
+  stats.linked = 20'000;
+  stats.matches = 200;
+  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, stats, costs), 0u);
   // Scanning this bitmap takes no longer than a graph search.
-  task.linked = 1'000'000;
-  task.has_bitmap_filter = true;
-  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, task, costs), 0u);
-  task.matches = 30'000;
-  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, task, costs), kProbeNodesMin);
-  EXPECT_EQ(NodesToProbe(FilterPlan::kInline, task, costs), kProbeNodesMin);
+  stats.linked = 1'000'000;
+  stats.has_bitmap_filter = true;
+  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, stats, costs), 0u);
+  stats.matches = 30'000;
+  EXPECT_EQ(NodesToProbe(FilterPlan::kScan, stats, costs), kProbeNodesMin);
+  EXPECT_EQ(NodesToProbe(FilterPlan::kInline, stats, costs), kProbeNodesMin);
 }
 
 TEST(FilterPlanner, InterpolatesRowCostByFootprint) {
-  const PlanCosts costs{.scan_row = {4, 8}, .far_scan_row = 20};
+  const PlanCosts costs{.scan_row = {4, 8}, .uncached_scan_row = 20};
   EXPECT_EQ(costs.ScanRow(1), 4);
   EXPECT_EQ(costs.ScanRow(512 << 10), 4);
   EXPECT_NEAR(costs.ScanRow(1 << 20), 6, 1e-9);
@@ -367,7 +369,7 @@ TEST_P(EveryPlan, FindsMatchesFarFromTheQuery) {
 }
 
 // In high-dimensional noise, hundreds of vectors are almost as near as the nearest.
-TEST(FilteredBeam, AdaptiveEfImprovesRecallOnLowContrastData) {
+TEST(FilteredSearch, AdaptiveEfImprovesRecallOnLowContrastData) {
   constexpr size_t kCount = 4000;
   const Vectors vectors = ClusteredVectors(kCount + 100, 96, 1, /*cluster_count=*/1);
   const auto index = MakeIndex({.dimension = 96});
@@ -514,10 +516,10 @@ TEST_F(CountedPredicate, FindsClusteredMatchesWithoutFullScan) {
 }
 
 TEST_F(CountedPredicate, BorderSearchFindsMatchNotLinkedFromOtherMatches) {
-  constexpr size_t kTogether = 39;
-  AddAround(77, kTogether);
+  constexpr size_t kClustered = 39;
+  AddAround(77, kClustered);
   matches_.insert(ByDistance(vectors_, vectors_[77])[600]);
-  const Outcome outcome = Search(kTogether + 1);
+  const Outcome outcome = Search(kClustered + 1);
   EXPECT_GE(outcome.recall, 0.98);
   EXPECT_LT(outcome.checked_fraction, 0.8);
 }
@@ -540,10 +542,10 @@ TEST_F(CountedPredicate, ScatteredMatchesAreAllFound) {
 
 // Nearly all matches are in the cluster, but the remaining ones are the nearest.
 TEST_F(CountedPredicate, InexactCountDoesNotReduceRecall) {
-  constexpr size_t kElsewhere = 10;
+  constexpr size_t kOutsideCluster = 10;
   const Vectors queries = ClusteredVectors(20, 24, 2);
   AddAround(77, 290);
-  for (size_t i = 0; i < kElsewhere; ++i) {
+  for (size_t i = 0; i < kOutsideCluster; ++i) {
     matches_.insert(ByDistance(vectors_, queries[i])[2'000]);
   }
   const size_t count = matches_.size();

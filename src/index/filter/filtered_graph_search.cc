@@ -26,20 +26,20 @@ constexpr uint64_t kFloodSampleDivisor = 32;
 // FloodFill succeeds if the ratio of found to expected matches is in this range.
 constexpr double kFloodedMin = 0.994;
 constexpr double kFloodedMax = 1.1;
-// From this ratio on, a border search for the remaining matches is worthwhile, provided that it
+// From this ratio on, a border search looks for the remaining matches, provided that it
 // reads at most one link per kBorderDivisor slots.
 constexpr double kBorderSearchMin = 0.97;
 constexpr uint64_t kBorderDivisor = 3;
-// Sizes the VisitedFilter of tested slots. It has 64 entries per unit of beam width, so this gives
-// 16 per expanded node.
-constexpr size_t kNodesPerBeam = 4;
-constexpr size_t kCheckedBeamMax = 16'384;
+// The LossyVisitedSet of tested slots is sized like that of a search with ef = node count / 4, up
+// to a limit. It has 64 entries per unit of ef, which gives 16 per expanded node.
+constexpr size_t kNodesPerVisitedEf = 4;
+constexpr size_t kVisitedEfMax = 16'384;
 constexpr size_t kBatch = 32;  // Number of rows prefetched together.
 
 }  // namespace
 
 // Computes the distances to the first `count` rows in the scratch.
-void FilteredGraphSearch::ComputeDistances(const Prepared& query, size_t count) {
+void FilteredGraphSearch::ComputeDistances(const PreparedQuery& query, size_t count) {
   SearchTrace::AddCompared(count);
   scorer_.Distances(query, scratch_.rows.data(), count, scratch_.distances.data());
 }
@@ -51,13 +51,13 @@ void FilteredGraphSearch::Gather(Slot slot, size_t* count) {
   ++*count;
 }
 
-TraversalResult FilteredGraphSearch::InlineFilter(const Prepared& query, Candidate start,
+TraversalResult FilteredGraphSearch::InlineFilter(const PreparedQuery& query, Candidate start,
                                                   const InlineFilterBounds& bounds,
                                                   CandidatePool* found) {
   CandidatePool& pool = scratch_.pool;
   VisitedSet& visited = scratch_.visited;
   visited.Reset(slot_limit_);
-  pool.Reset(bounds.beam_max);
+  pool.Reset(bounds.pool_capacity);
   const Beam& beam = bounds.beam;
   found->Reset(beam.width_max());
   visited.Insert(start.slot);
@@ -75,12 +75,12 @@ TraversalResult FilteredGraphSearch::InlineFilter(const Prepared& query, Candida
     const float bound = beam.Prune(found);
     if (candidate_distance > bound) break;
     if (matches_exhausted && expanded >= beam.width) {
-      if ((*found)[bounds.enough - 1].distance < candidate_distance) break;
+      if ((*found)[bounds.matches_min - 1].distance < candidate_distance) break;
       return TraversalResult::kNeedsFallback;
     }
     if (expanded == next_check) {
       matches_exhausted = found->size() < beam.width && passed * kPassRateDivisor < offered;
-      if (matches_exhausted && found->size() < bounds.enough)
+      if (matches_exhausted && found->size() < bounds.matches_min)
         return TraversalResult::kNeedsFallback;
       offered = passed = 0;
       next_check += kPassRateCheckInterval;
@@ -109,7 +109,7 @@ TraversalResult FilteredGraphSearch::InlineFilter(const Prepared& query, Candida
   return TraversalResult::kFinished;
 }
 
-void FilteredGraphSearch::ScoreAndInsert(const Prepared& query, size_t count) {
+void FilteredGraphSearch::ScoreAndInsert(const PreparedQuery& query, size_t count) {
   CandidatePool& pool = scratch_.pool;
   ComputeDistances(query, count);
   for (size_t i = 0; i < count; ++i) {
@@ -118,7 +118,7 @@ void FilteredGraphSearch::ScoreAndInsert(const Prepared& query, size_t count) {
   }
 }
 
-TraversalResult FilteredGraphSearch::TwoHop(const Prepared& query, Slot start,
+TraversalResult FilteredGraphSearch::TwoHop(const PreparedQuery& query, Slot start,
                                             const BeamChoice& choose_beam) {
   VisitedSet& visited = scratch_.visited;
   visited.Reset(slot_limit_);
@@ -143,10 +143,10 @@ TraversalResult FilteredGraphSearch::TwoHop(const Prepared& query, Slot start,
   return ExpandTwoHops(query, beam);
 }
 
-TraversalResult FilteredGraphSearch::FloodFill(const Prepared& query, uint64_t matches, size_t ef,
-                                               const std::vector<Slot>& flood_seeds) {
+TraversalResult FilteredGraphSearch::FloodFill(const PreparedQuery& query, uint64_t matches,
+                                               size_t ef, const std::vector<Slot>& flood_seeds) {
   scratch_.visited.Reset(slot_limit_);
-  scratch_.filter.Reset(std::min<size_t>(matches / kNodesPerBeam, kCheckedBeamMax));
+  scratch_.lossy_visited.Reset(std::min<size_t>(matches / kNodesPerVisitedEf, kVisitedEfMax));
   flooded_.clear();
   const double expected = static_cast<double>(matches);
   const auto flooded_max = static_cast<size_t>(expected * kFloodedMax);
@@ -177,7 +177,7 @@ TraversalResult FilteredGraphSearch::FloodFill(const Prepared& query, uint64_t m
 void FilteredGraphSearch::FloodNeighbors(Slot node) {
   graph_.ForEachLink(node, 0, [&](Slot neighbor) {
     // Most neighbors were already tested and do not match.
-    if (neighbor >= slot_limit_ || !scratch_.filter.Insert(neighbor)) return;
+    if (neighbor >= slot_limit_ || !scratch_.lossy_visited.Insert(neighbor)) return;
     if (scratch_.visited.Contains(neighbor) || !filter_.Passes(neighbor)) return;
     scratch_.visited.Insert(neighbor);
     flooded_.push_back(neighbor);
@@ -217,7 +217,7 @@ bool FilteredGraphSearch::SearchBorder() {
     });
   }
   if (border.size() * graph_.degree_max(0) > slot_limit_ / kBorderDivisor) return true;
-  scratch_.filter.Reset(std::min(border.size() / kNodesPerBeam, kCheckedBeamMax));
+  scratch_.lossy_visited.Reset(std::min(border.size() / kNodesPerVisitedEf, kVisitedEfMax));
   for (size_t i = 0; i < border.size(); ++i) {
     if (!ChargeWork(work::kRecord)) return false;
     if (i + kBatch < border.size()) PrefetchLinks(graph_, border[i + kBatch]);
@@ -227,7 +227,7 @@ bool FilteredGraphSearch::SearchBorder() {
 }
 
 // Expands the remaining candidates in the pool.
-TraversalResult FilteredGraphSearch::ExpandTwoHops(const Prepared& query, const Beam& beam) {
+TraversalResult FilteredGraphSearch::ExpandTwoHops(const PreparedQuery& query, const Beam& beam) {
   Slot node = kNoSlot;
   while (scratch_.pool.ExpandNext(&node)) {
     if (!ChargeWork(work::kRecord)) return TraversalResult::kAborted;
@@ -245,25 +245,25 @@ size_t FilteredGraphSearch::GatherTwoHops(Slot node) {
   VisitedSet& visited = scratch_.visited;
   const uint32_t degree = graph_.degree_max(0);
   size_t count = 0;
-  size_t between_count = 0;
+  size_t intermediate_count = 0;
   graph_.ForEachMarkedLink(node, 0, [&](Slot neighbor) {
     if (neighbor >= slot_limit_ || visited.Contains(neighbor)) return;
     if (filter_.Passes(neighbor)) {
       visited.Insert(neighbor);
       Gather(neighbor, &count);
     } else {
-      scratch_.between[between_count++] = neighbor;
+      scratch_.intermediates[intermediate_count++] = neighbor;
       PrefetchLinks(graph_, neighbor);
     }
   });
-  for (size_t b = 0; b < between_count && count < degree; ++b) {
-    visited.Insert(scratch_.between[b]);
+  for (size_t b = 0; b < intermediate_count && count < degree; ++b) {
+    visited.Insert(scratch_.intermediates[b]);
     // One matching duplicate represents the whole chain, since all have the same vector.
-    Slot duplicate = graph_.NextDuplicate(scratch_.between[b]);
+    Slot duplicate = graph_.NextDuplicate(scratch_.intermediates[b]);
     while (duplicate != kNoSlot && !filter_.Passes(duplicate))
       duplicate = graph_.NextDuplicate(duplicate);
     if (duplicate < slot_limit_ && visited.Insert(duplicate)) Gather(duplicate, &count);
-    const std::atomic<Slot>* links = graph_.BaseLinks(scratch_.between[b]);
+    const std::atomic<Slot>* links = graph_.BaseLinks(scratch_.intermediates[b]);
     for (uint32_t i = 0; i < degree && count < degree; ++i) {
       const Slot neighbor = links[i].load(std::memory_order_acquire);
       if (neighbor == kNoSlot) break;

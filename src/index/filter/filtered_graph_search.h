@@ -30,16 +30,16 @@ class FilteredGraphSearch {
         scratch_(*scratch) {}
 
   struct InlineFilterBounds {
-    Beam beam;         // The beam of matching nodes.
-    size_t nodes_min;  // Nodes to expand before the first pass rate check.
-    size_t beam_max;   // Capacity of the pool of all candidates.
-    size_t enough;     // Matches required to continue despite a low pass rate.
+    Beam beam;             // The beam of matching nodes.
+    size_t nodes_min;      // Nodes to expand before the first pass rate check.
+    size_t pool_capacity;  // Capacity of the pool of all candidates.
+    size_t matches_min;    // Matches required to continue despite a low pass rate.
   };
   // Traverses all nodes from `start` and collects the matches in `found`, until they are all nearer
   // than every unexpanded candidate. Returns kNeedsFallback if the pass rate is low, unless
-  // `bounds.enough` matches were already found. Those are accepted if they are nearer than all
+  // `bounds.matches_min` matches were already found. Those are accepted if they are nearer than all
   // remaining candidates after as many expansions as an unfiltered search would make.
-  TraversalResult InlineFilter(const Prepared& query, Candidate start,
+  TraversalResult InlineFilter(const PreparedQuery& query, Candidate start,
                                const InlineFilterBounds& bounds, CandidatePool* found);
 
   // Traverses only matching nodes. The neighbors of a node are its matching links and the matching
@@ -52,7 +52,7 @@ class FilteredGraphSearch {
   // `start`. The nearest matches are then on the boundary of the matching region, where a narrow
   // beam gets stuck in local minima. If it returns a width of 0, the result is kNeedsFallback.
   using BeamChoice = std::function<Beam(bool far)>;
-  TraversalResult TwoHop(const Prepared& query, Slot start, const BeamChoice& choose_beam);
+  TraversalResult TwoHop(const PreparedQuery& query, Slot start, const BeamChoice& choose_beam);
 
   // Finds a small, clustered set of matches by breadth-first search over matching nodes, without
   // testing the rest of the index. `matches` is their exact number.
@@ -64,17 +64,17 @@ class FilteredGraphSearch {
   //
   // Returns kNeedsFallback unless it found close to `matches` nodes. Leaves the results in the
   // scratch pool.
-  TraversalResult FloodFill(const Prepared& query, uint64_t matches, size_t ef,
+  TraversalResult FloodFill(const PreparedQuery& query, uint64_t matches, size_t ef,
                             const std::vector<Slot>& flood_seeds);
 
  private:
-  void ComputeDistances(const Prepared& query, size_t count);
+  void ComputeDistances(const PreparedQuery& query, size_t count);
   // Gathers the unvisited matches within two hops of `node` into the scratch and returns their
   // number.
   size_t GatherTwoHops(Slot node);
   void Gather(Slot slot, size_t* count);
-  void ScoreAndInsert(const Prepared& query, size_t count);
-  TraversalResult ExpandTwoHops(const Prepared& query, const Beam& beam);
+  void ScoreAndInsert(const PreparedQuery& query, size_t count);
+  TraversalResult ExpandTwoHops(const PreparedQuery& query, const Beam& beam);
   void FloodNeighbors(Slot node);
   // These return false if the budget is exhausted.
   bool FloodFrom(const std::vector<Slot>& flood_seeds, size_t flooded_max);

@@ -19,14 +19,14 @@ constexpr size_t kSampleSearches = 7;
 constexpr size_t kSampleEf = 128;
 constexpr size_t kFilterCheckNodes = 32;
 
-// Calls `piece`, which returns its number of operations, `repeats` times. Returns the median
+// Calls `run`, which returns its number of operations, `repeats` times. Returns the median
 // nanoseconds per operation, which is robust against preemption, or 0 if there are no measurements.
-template <typename Piece>
-double MedianCost(const Clock& clock, size_t repeats, Piece&& piece) {
+template <typename Run>
+double MedianCost(const Clock& clock, size_t repeats, Run&& run) {
   std::vector<double> costs;
   for (size_t i = 0; i < repeats && ChargeWork(work::kLookup); ++i) {
     const TimePoint start = clock.Now();
-    const size_t done = piece(i);
+    const size_t done = run(i);
     const Duration time = clock.Now() - start;
     if (done > 0) costs.push_back(static_cast<double>(time.count()) / static_cast<double>(done));
   }
@@ -62,8 +62,8 @@ std::vector<Slot> RandomNodes(const CostSample& sample, size_t count) {
 
 // Times a realistic scan, which prefetches the next batch while computing the current one and keeps
 // the best candidates.
-double ScanOnce(const CostSample& sample, const Prepared& query, const std::vector<Slot>& slots,
-                CandidatePool* best) {
+double ScanOnce(const CostSample& sample, const PreparedQuery& query,
+                const std::vector<Slot>& slots, CandidatePool* best) {
   constexpr size_t kBest = 64;
   best->Reset(kBest);
   const std::byte* rows[2][kRowsPerBatch];
@@ -93,7 +93,7 @@ double ScanOnce(const CostSample& sample, const Prepared& query, const std::vect
 }
 
 // Measures the cached cost by scanning the same rows twice, and the uncached cost on fresh rows.
-void MeasureScans(const CostSample& sample, const Prepared& query, CandidatePool* best,
+void MeasureScans(const CostSample& sample, const PreparedQuery& query, CandidatePool* best,
                   PlanCosts* costs) {
   Random random(sample.slot_count);
   for (size_t i = 0; i < PlanCosts::kFootprints.size(); ++i) {
@@ -102,13 +102,14 @@ void MeasureScans(const CostSample& sample, const Prepared& query, CandidatePool
     costs->scan_row[i] = ScanOnce(sample, query, slots, best);
   }
   const auto others = SpreadSlots(sample, PlanCosts::kFootprints.back(), &random);
-  costs->far_scan_row = std::max(ScanOnce(sample, query, others, best), costs->scan_row.back());
+  costs->uncached_scan_row =
+      std::max(ScanOnce(sample, query, others, best), costs->scan_row.back());
 }
 
 double MeasureExpansion(const CostSample& sample, const std::vector<Slot>& nodes,
                         GraphSearchScratch* scratch) {
   const GraphSearcher graph_searcher(sample.graph, sample.scorer, sample.slot_count);
-  Prepared query;
+  PreparedQuery query;
   return MedianCost(sample.clock, nodes.size(), [&](size_t i) {
     sample.scorer.PrepareSlot(nodes[i], &query);
     graph_searcher.Descend(query, sample.entry, 0, kSampleEf, scratch);
@@ -123,13 +124,13 @@ double MeasureFilterCheck(const CostSample& sample, const std::vector<Slot>& nod
                           GraphSearchScratch* scratch) {
   scratch->visited.Reset(sample.slot_count);
   const uint32_t degree = sample.graph.degree_max(0);
-  std::vector<Slot> between;
+  std::vector<Slot> intermediates;
   size_t passed = 0;
   const double cost = MedianCost(sample.clock, nodes.size(), [&](size_t i) {
-    sample.graph.CopyLinks(nodes[i], 0, &between);
-    for (const Slot node : between) PrefetchLinks(sample.graph, node);
+    sample.graph.CopyLinks(nodes[i], 0, &intermediates);
+    for (const Slot node : intermediates) PrefetchLinks(sample.graph, node);
     size_t checked_count = 0;
-    for (const Slot node : between) {
+    for (const Slot node : intermediates) {
       if (node >= sample.slot_count) continue;
       const std::atomic<Slot>* links = sample.graph.BaseLinks(node);
       for (uint32_t l = 0; l < degree; ++l) {
@@ -154,8 +155,8 @@ double PlanCosts::ScanRow(double footprint_bytes) const {
   double low = scan_row[0];
   for (size_t i = 1; i <= kFootprints.size(); ++i) {
     const bool last = i == kFootprints.size();
-    const auto high_bytes = static_cast<double>(last ? kFarFootprint : kFootprints[i]);
-    const double high = last ? far_scan_row : scan_row[i];
+    const auto high_bytes = static_cast<double>(last ? kUncachedFootprint : kFootprints[i]);
+    const double high = last ? uncached_scan_row : scan_row[i];
     if (footprint_bytes < high_bytes) {
       const double part =
           std::max(std::log(footprint_bytes / low_bytes) / std::log(high_bytes / low_bytes), 0.0);
@@ -164,14 +165,14 @@ double PlanCosts::ScanRow(double footprint_bytes) const {
     low_bytes = high_bytes;
     low = high;
   }
-  return far_scan_row;
+  return uncached_scan_row;
 }
 
 PlanCosts DefaultCosts(size_t row_bytes, uint32_t degree) {
   const double lines = static_cast<double>(row_bytes) / 64;
   PlanCosts costs;
   costs.scan_row = {4 + 5 * lines, 4 + 7 * lines};
-  costs.far_scan_row = 4 + 14 * lines;
+  costs.uncached_scan_row = 4 + 14 * lines;
   costs.expand = 150 + 0.35 * degree * (56 + 10 * lines);
   costs.filter_check = 4;
   return costs;
@@ -182,7 +183,7 @@ std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScrat
   const std::vector<Slot> nodes = RandomNodes(sample, kSampleSearches);
   if (nodes.empty()) return costs;
   PlanCosts measured;
-  Prepared query;
+  PreparedQuery query;
   sample.scorer.PrepareSlot(nodes[0], &query);
   MeasureScans(sample, query, &scratch->pool, &measured);
   measured.expand = MeasureExpansion(sample, nodes, scratch);
@@ -192,12 +193,12 @@ std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScrat
   }
   measured.filter_check = MeasureFilterCheck(sample, near, scratch);
   if (!ChargeWork(work::kLookup)) return std::nullopt;
-  const bool all = measured.far_scan_row > 0 && measured.scan_row[0] > 0 &&
+  const bool all = measured.uncached_scan_row > 0 && measured.scan_row[0] > 0 &&
                    measured.scan_row[1] > 0 && measured.expand > 0 && measured.filter_check > 0;
   return all ? measured : costs;
 }
 
-bool PlanCostCache::IsKnown(uint64_t linked, uint64_t row_bytes) const {
+bool PlanCostCache::IsUpToDate(uint64_t linked, uint64_t row_bytes) const {
   const uint64_t measured_linked = linked_.load(std::memory_order_relaxed);
   return linked < 2 * measured_linked && measured_linked < 2 * linked &&
          row_bytes == row_bytes_.load(std::memory_order_relaxed);
@@ -207,14 +208,14 @@ PlanCosts PlanCostCache::For(const CostSample& sample, uint64_t linked,
                              GraphSearchScratch* scratch) const {
   const uint64_t row_bytes = sample.scorer.row_bytes();
   if (linked < kLinkedMin) return DefaultCosts(row_bytes, sample.graph.degree_max(0));
-  if (!IsKnown(linked, row_bytes) && measuring_.TryLock()) {
+  if (!IsUpToDate(linked, row_bytes) && measuring_.TryLock()) {
     const std::optional<PlanCosts> costs =
-        IsKnown(linked, row_bytes) ? std::nullopt : MeasureCosts(sample, scratch);
+        IsUpToDate(linked, row_bytes) ? std::nullopt : MeasureCosts(sample, scratch);
     if (costs.has_value()) {
       for (size_t i = 0; i < scan_row_.size(); ++i) {
         scan_row_[i].store(costs->scan_row[i], std::memory_order_relaxed);
       }
-      far_scan_row_.store(costs->far_scan_row, std::memory_order_relaxed);
+      uncached_scan_row_.store(costs->uncached_scan_row, std::memory_order_relaxed);
       expand_.store(costs->expand, std::memory_order_relaxed);
       filter_check_.store(costs->filter_check, std::memory_order_relaxed);
       row_bytes_.store(row_bytes, std::memory_order_relaxed);
@@ -229,7 +230,7 @@ PlanCosts PlanCostCache::For(const CostSample& sample, uint64_t linked,
   for (size_t i = 0; i < scan_row_.size(); ++i) {
     costs.scan_row[i] = scan_row_[i].load(std::memory_order_relaxed);
   }
-  costs.far_scan_row = far_scan_row_.load(std::memory_order_relaxed);
+  costs.uncached_scan_row = uncached_scan_row_.load(std::memory_order_relaxed);
   costs.expand = expand_.load(std::memory_order_relaxed);
   costs.filter_check = filter_check_.load(std::memory_order_relaxed);
   return costs;

@@ -17,12 +17,12 @@ namespace vectron::index {
 // and on the index's row size and degree.
 struct PlanCosts {
   // Cost of scanning one row in slot order, which depends on whether the rows fit in a CPU cache.
-  // `scan_row` has the cost for each working set size in kFootprints, and `far_scan_row` the
+  // `scan_row` has the cost for each working set size in kFootprints, and `uncached_scan_row` the
   // uncached cost.
   static constexpr std::array<uint64_t, 2> kFootprints = {512 << 10, 2 << 20};
-  static constexpr uint64_t kFarFootprint = 8 << 20;
+  static constexpr uint64_t kUncachedFootprint = 8 << 20;
   std::array<double, kFootprints.size()> scan_row = {};
-  double far_scan_row = 0;
+  double uncached_scan_row = 0;
   // Cost of expanding one node in an unfiltered search, including distances to its new neighbors.
   double expand = 0;
   // Cost of testing one two-hop neighbor against the filter.
@@ -41,7 +41,7 @@ struct CostSample {
   const Scorer& scorer;
   const SlotBitmap& live;
   uint64_t slot_count;
-  Graph::Entry entry;
+  Graph::EntryPoint entry;
   const Clock& clock;
 };
 
@@ -60,14 +60,14 @@ class PlanCostCache {
   PlanCosts For(const CostSample& sample, uint64_t linked, GraphSearchScratch* scratch) const;
 
  private:
-  bool IsKnown(uint64_t linked, uint64_t row_bytes) const;
+  bool IsUpToDate(uint64_t linked, uint64_t row_bytes) const;
 
   mutable Mutex measuring_;  // Held by the thread that is measuring.
   mutable std::atomic<uint64_t> linked_{0};
   mutable std::atomic<uint64_t> row_bytes_{0};
   // Readers may see a mix of old and new measurements, which is harmless.
   mutable std::array<std::atomic<double>, PlanCosts::kFootprints.size()> scan_row_ = {};
-  mutable std::atomic<double> far_scan_row_{0};
+  mutable std::atomic<double> uncached_scan_row_{0};
   mutable std::atomic<double> expand_{0};
   mutable std::atomic<double> filter_check_{0};
 };

@@ -42,7 +42,7 @@ SlotFilter::Iterator::Iterator(const SlotFilter& filter, uint64_t slot_count)
 }
 
 size_t SlotFilter::Iterator::Next(size_t count_max, Slot* slots) {
-  if (filter_.slots_ != nullptr) return NextOfBitmap(count_max, slots);
+  if (filter_.slots_ != nullptr) return NextFromBitmap(count_max, slots);
   size_t count = 0;
   while (count < count_max) {
     if (word_ == 0) {
@@ -60,7 +60,7 @@ size_t SlotFilter::Iterator::Next(size_t count_max, Slot* slots) {
   return count;
 }
 
-size_t SlotFilter::Iterator::NextOfBitmap(size_t count_max, Slot* slots) {
+size_t SlotFilter::Iterator::NextFromBitmap(size_t count_max, Slot* slots) {
   size_t count = 0;
   while (count == 0) {
     const uint32_t read =
@@ -133,12 +133,12 @@ size_t SlotFilter::SampleLive(uint64_t slot_count, size_t count, uint64_t tries,
   if (slot_count == 0) return 0;
   Random random(slot_count);
   size_t checked_count = 0;
-  uint64_t place = 0;
+  uint64_t position = 0;
   for (uint64_t i = 0; i < tries && slots->size() < count; ++i) {
     if (!ChargeWork(work::kLookup)) break;
-    place =
-        i < kRandomSamples || i % kRun == 0 ? random.Below(slot_count) : (place + 1) % slot_count;
-    const auto slot = static_cast<Slot>(place);
+    position = i < kRandomSamples || i % kRun == 0 ? random.Below(slot_count)
+                                                   : (position + 1) % slot_count;
+    const auto slot = static_cast<Slot>(position);
     if (!live_.Test(slot)) continue;
     ++checked_count;
     if (Passes(slot)) slots->push_back(slot);

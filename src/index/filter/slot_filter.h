@@ -37,7 +37,9 @@ class SlotFilter {
 
   bool Passes(Slot slot) { return IsLiveInBitmap(slot) && PassesPredicate(slot); }
   // Whether the slot is live and in the bitmap, if there is one.
-  bool IsLiveInBitmap(Slot slot) { return (slots_ == nullptr || Holds(slot)) && live_.Test(slot); }
+  bool IsLiveInBitmap(Slot slot) {
+    return (slots_ == nullptr || BitmapContains(slot)) && live_.Test(slot);
+  }
   // Whether the slot satisfies the predicate, if there is one.
   bool PassesPredicate(Slot slot) const { return predicate_ == nullptr || (*predicate_)(slot); }
 
@@ -50,7 +52,7 @@ class SlotFilter {
     size_t Next(size_t count_max, Slot* slots);
 
    private:
-    size_t NextOfBitmap(size_t count_max, Slot* slots);
+    size_t NextFromBitmap(size_t count_max, Slot* slots);
 
     const SlotFilter& filter_;
     const uint64_t slot_count_;
@@ -85,7 +87,7 @@ class SlotFilter {
     uint8_t lookup_count = 0;
   };
 
-  bool Holds(Slot slot) {
+  bool BitmapContains(Slot slot) {
     if (slot >> 16 >= blocks_.size()) return false;
     Block& block = blocks_[slot >> 16];
     if (block.container == nullptr) return false;

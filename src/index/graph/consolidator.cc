@@ -26,7 +26,7 @@ void Consolidator::AddDead(Slot slot, uint64_t sequence) {
 
 bool Consolidator::Step(std::vector<Slot>* freed) {
   if (!mutex_.TryLock()) return false;
-  ReleaseHeld();
+  RequeueDeferred();
   const bool freed_unlinked = FreeUnlinked(freed);
   bool made_progress = true;
   switch (phase_) {
@@ -36,7 +36,7 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
     case Phase::kWaitForBuilders:
       made_progress = context_.epochs.Passed(epoch_);
       if (!made_progress) break;
-      context_.graph.entry_points().Remove(context_.removing);
+      context_.graph.extra_entry_points().Remove(context_.removing);
       context_.graph.max_norm_nodes().Remove(context_.removing);
       next_slot_ = 0;
       end_slot_ = context_.slot_count.load(std::memory_order_acquire);
@@ -51,7 +51,7 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
     case Phase::kRepair:
       Sweep();
       if (next_slot_ < end_slot_) break;
-      Unmark();
+      ClearRemovedStates();
       epoch_ = context_.epochs.Advance();
       phase_ = Phase::kWaitForReaders;
       break;
@@ -67,14 +67,14 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
   return made_progress || freed_unlinked;
 }
 
-bool Consolidator::Expedite(uint64_t sequence) {
+bool Consolidator::RequestPurge(uint64_t sequence) {
   MutexLock lock(mutex_);
   if (oldest_removing_ < sequence || !unlinked_.empty()) return false;
   const auto is_older = [sequence](const Dead& dead) { return dead.sequence < sequence; };
   if (std::any_of(deferred_.begin(), deferred_.end(), is_older)) return false;
   MutexLock dead_lock(dead_mutex_);
-  is_expedited_ = std::any_of(dead_.begin(), dead_.end(), is_older);
-  return !is_expedited_;
+  is_purge_requested_ = std::any_of(dead_.begin(), dead_.end(), is_older);
+  return !is_purge_requested_;
 }
 
 bool Consolidator::Begin() {
@@ -85,13 +85,13 @@ bool Consolidator::Begin() {
   const uint64_t obstructed = context_.obstructed_count.load(std::memory_order_relaxed);
   const bool is_obstructed =
       obstructed > 0 && obstructed * kListsPerObstructedSearch >= indexed_vector_count;
-  const bool is_urgent = std::exchange(is_expedited_, false) || is_obstructed;
+  const bool is_urgent = std::exchange(is_purge_requested_, false) || is_obstructed;
   if (dead == 0 || (!is_urgent && dead * kDeadDivisor < indexed_vector_count)) return false;
   context_.obstructed_count.store(0, std::memory_order_relaxed);
   TakeDead();
   if (removing_slots_.empty()) return false;
   for (const Slot slot : removing_slots_) context_.removing.Set(slot);
-  MoveEntry();
+  MoveEntryPoint();
   epoch_ = context_.epochs.Advance();
   scratch_ = std::make_unique<LinkScratch>();
   phase_ = Phase::kWaitForBuilders;
@@ -110,15 +110,15 @@ std::vector<Consolidator::Dead> Consolidator::DrainDead(InSnapshots* in_snapshot
   return dead;
 }
 
-void Consolidator::PutBack(const std::vector<Dead>& left) {
-  unlinked_scan_threshold_ = kUnlinkedMin + 2 * left.size();
+void Consolidator::PutBack(const std::vector<Dead>& remaining) {
+  unlinked_scan_threshold_ = kUnlinkedMin + 2 * remaining.size();
   MutexLock lock(dead_mutex_);
-  dead_.insert(dead_.end(), left.begin(), left.end());
+  dead_.insert(dead_.end(), remaining.begin(), remaining.end());
 }
 
 void Consolidator::TakeDead() {
   InSnapshots in_snapshots;
-  std::vector<Dead> left;
+  std::vector<Dead> remaining;
   for (const Dead& dead : DrainDead(&in_snapshots)) {
     if (in_snapshots(dead.slot, dead.sequence)) {
       deferred_.push_back(dead);
@@ -126,10 +126,10 @@ void Consolidator::TakeDead() {
       removing_slots_.push_back(dead.slot);
       oldest_removing_ = std::min(oldest_removing_, dead.sequence);
     } else {
-      left.push_back(dead);
+      remaining.push_back(dead);
     }
   }
-  PutBack(left);
+  PutBack(remaining);
 }
 
 // When vectors are replaced faster than they are linked, most deleted vectors were never linked.
@@ -146,11 +146,11 @@ bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
     if (dead_.size() < unlinked_scan_threshold_) return false;
   }
   InSnapshots in_snapshots;
-  std::vector<Dead> left;
+  std::vector<Dead> remaining;
   for (const Dead& dead : DrainDead(&in_snapshots)) {
     const uint8_t state = context_.graph.State(dead.slot);
     if ((state & Graph::kLinked) || !(state & Graph::kDequeued)) {
-      left.push_back(dead);
+      remaining.push_back(dead);
     } else if (in_snapshots(dead.slot, dead.sequence)) {
       deferred_.push_back(dead);
     } else {
@@ -158,13 +158,13 @@ bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
       unlinked_.push_back(dead.slot);
     }
   }
-  PutBack(left);
+  PutBack(remaining);
   unlinked_epoch_ = context_.epochs.Advance();
   return true;
 }
 
 // Other snapshots may still pin some of the slots, which is checked again later.
-void Consolidator::ReleaseHeld() {
+void Consolidator::RequeueDeferred() {
   if (deferred_.empty() || context_.oldest_snapshot() == deferred_snapshot_) return;
   MutexLock lock(dead_mutex_);
   dead_.insert(dead_.end(), deferred_.begin(), deferred_.end());
@@ -173,12 +173,12 @@ void Consolidator::ReleaseHeld() {
 
 // Moves the entry point to the live node with the highest level, or to a deleted one if none is
 // live.
-void Consolidator::MoveEntry() {
+void Consolidator::MoveEntryPoint() {
   Graph& graph = context_.graph;
   for (;;) {
-    const Graph::Entry entry = graph.entry();
+    const Graph::EntryPoint entry = graph.entry_point();
     if (entry.slot == kNoSlot || !context_.removing.Test(entry.slot)) return;
-    Graph::Entry best;
+    Graph::EntryPoint best;
     bool best_is_live = false;
     const uint64_t slot_count = context_.slot_count.load(std::memory_order_acquire);
     for (uint64_t i = 0; i < slot_count; ++i) {
@@ -194,13 +194,13 @@ void Consolidator::MoveEntry() {
       best = {slot, level};
       best_is_live = is_live;
     }
-    if (graph.ReplaceEntry(entry, best)) return;
+    if (graph.ReplaceEntryPoint(entry, best)) return;
   }
 }
 
 // No links to the removed nodes remain. Clearing their state also hides them from code that
 // iterates over slots.
-void Consolidator::Unmark() {
+void Consolidator::ClearRemovedStates() {
   uint64_t linked = 0;
   for (const Slot slot : removing_slots_) {
     linked += (context_.graph.State(slot) & Graph::kLinked) != 0;
@@ -212,7 +212,7 @@ void Consolidator::Unmark() {
 void Consolidator::Free(std::vector<Slot>* freed) {
   for (const Slot slot : removing_slots_) context_.removing.Clear(slot);
   context_.dead_count.fetch_sub(removing_slots_.size(), std::memory_order_relaxed);
-  // Most were obstructed by the nodes just removed.
+  // Most of the counted searches were obstructed by the nodes just removed.
   context_.obstructed_count.store(0, std::memory_order_relaxed);
   freed->insert(freed->end(), removing_slots_.begin(), removing_slots_.end());
   removing_slots_.clear();

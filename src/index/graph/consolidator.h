@@ -13,7 +13,7 @@ namespace vectron::index {
 
 // Removes deleted nodes (tombstones) from the graph so that their slots can be reused, like delete
 // consolidation in FreshDiskANN. A pass starts when a tenth of the nodes are deleted, or earlier if
-// they obstruct searches:
+// they crowd live nodes out of search results:
 // 1. Mark the deleted nodes as `removing`, so that no new links to them are added, and move the
 //    entry point off them.
 // 2. Wait for all earlier epoch guards, so that in-flight link insertions finish.
@@ -49,7 +49,7 @@ class Consolidator {
     std::atomic<uint64_t>& indexed_vector_count;  // Number of nodes in the graph.
     // Deleted slots that are not free yet. The caller increments it before calling AddDead.
     std::atomic<uint64_t>& dead_count;
-    // Number of searches obstructed by deleted nodes. The consolidator resets it.
+    // Number of searches whose results were mostly deleted nodes. The consolidator resets it.
     std::atomic<uint64_t>& obstructed_count;
   };
 
@@ -63,9 +63,9 @@ class Consolidator {
   // Returns true if it did any work. Appends freed slots to `freed`.
   bool Step(std::vector<Slot>* freed);
 
-  // True if no slot deleted before `sequence` is left in the graph. Otherwise makes the next pass
-  // start however few nodes are dead.
-  bool Expedite(uint64_t sequence);
+  // Returns true if no slot deleted before `sequence` is left in the graph. Otherwise forces the
+  // next pass to start, even below the tombstone threshold.
+  bool RequestPurge(uint64_t sequence);
 
  private:
   static constexpr uint64_t kUnlinkedMin = 4096;
@@ -78,7 +78,7 @@ class Consolidator {
 
   bool Begin() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Takes all entries from dead_ and sets `in_snapshots`. The caller passes the entries that it
-  // does not consume to RestoreInput.
+  // does not consume to PutBack.
   std::vector<Dead> DrainDead(InSnapshots* in_snapshots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void PutBack(const std::vector<Dead>& left) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Moves the slots that can be freed from dead_ to removing_slots_.
@@ -86,9 +86,9 @@ class Consolidator {
   // Frees deleted slots that were never linked. Returns true if it did any work.
   bool FreeUnlinked(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Moves the slots in deferred_ back to dead_ once the oldest snapshot has been released.
-  void ReleaseHeld() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void MoveEntry() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Unmark() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void RequeueDeferred() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void MoveEntryPoint() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void ClearRemovedStates() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Free(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Continues the sweep over all nodes, reparenting or repairing them depending on the phase.
   void Sweep() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -103,7 +103,7 @@ class Consolidator {
   std::vector<Slot> removing_slots_ ABSL_GUARDED_BY(mutex_);
   // Lowest sequence number in removing_slots_.
   uint64_t oldest_removing_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;
-  bool is_expedited_ ABSL_GUARDED_BY(mutex_) = false;
+  bool is_purge_requested_ ABSL_GUARDED_BY(mutex_) = false;
   // Slots pinned by snapshots, the oldest of which is deferred_snapshot_.
   std::vector<Dead> deferred_ ABSL_GUARDED_BY(mutex_);
   uint64_t deferred_snapshot_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;

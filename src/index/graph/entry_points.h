@@ -13,7 +13,7 @@ namespace vectron::index {
 
 // A bounded set of the nodes with the highest values of some measure, in descending order. Searches
 // use them as extra entry points into regions that greedy traversal would not reach. See
-// Graph::entry_points() and Graph::max_norm_nodes().
+// Graph::extra_entry_points() and Graph::max_norm_nodes().
 //
 // Thread-safe. Readers take no lock, and may see a node twice or miss it during a concurrent
 // update.

@@ -51,9 +51,9 @@ void GraphBuilder::Link(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
   const int level = graph_.LevelOf(slot);
   scorer.PrepareNode(slot, &scratch->node);
   for (;;) {
-    const Graph::Entry entry = graph_.entry();
+    const Graph::EntryPoint entry = graph_.entry_point();
     if (entry.slot == kNoSlot) {
-      if (!graph_.ReplaceEntry(entry, {slot, level})) continue;
+      if (!graph_.ReplaceEntryPoint(entry, {slot, level})) continue;
       graph_.set_root(slot);
       break;
     }
@@ -72,31 +72,33 @@ void GraphBuilder::OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratc
   float gap = FLT_MAX;  // The root has no parent and always qualifies.
   if (const Slot parent = graph_.Parent(slot); parent != kNoSlot) {
     scorer.PrepareNode(slot, &scratch->origin);
-    gap = scorer.Gap(scratch->origin, parent, scorer.Distance(scratch->origin, parent));
+    gap = scorer.ComparableDistance(scratch->origin, parent,
+                                    scorer.Distance(scratch->origin, parent));
   }
-  graph_.entry_points().Offer({gap, slot});
+  graph_.extra_entry_points().Offer({gap, slot});
   if (scorer.space().metric() != Metric::kDot) return;
   graph_.max_norm_nodes().Offer(
-      {static_cast<float>(std::min<double>(scorer.Length(slot), FLT_MAX)), slot});
+      {static_cast<float>(std::min<double>(scorer.Norm(slot), FLT_MAX)), slot});
 }
 
 void GraphBuilder::RebuildEntryPoints(const Scorer& scorer, LinkScratch* scratch) {
-  constexpr uint64_t kAhead = 8;
+  constexpr uint64_t kPrefetchDistance = 8;
   const uint64_t count = slot_count_.load(std::memory_order_acquire);
   for (uint64_t i = 0; i < count; ++i) {
-    const Slot prefetch_slot = graph_.Parent(static_cast<Slot>(std::min(i + kAhead, count - 1)));
+    const Slot prefetch_slot =
+        graph_.Parent(static_cast<Slot>(std::min(i + kPrefetchDistance, count - 1)));
     if (prefetch_slot < count) scorer.Prefetch(scorer.Row(prefetch_slot));
     const auto slot = static_cast<Slot>(i);
     if (graph_.State(slot) & Graph::kLinked) OfferAsEntryPoint(scorer, slot, scratch);
   }
 }
 
-bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::Entry entry,
+bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry,
                            LinkScratch* scratch) {
   // Load the slot count after the entry point, so that the entry point is below it.
   const GraphSearcher graph_searcher(graph_, scorer, slot_count_.load(std::memory_order_acquire));
   if (!FindNeighbors(graph_searcher, scorer, slot, level, entry, scratch)) {
-    const Scorer floats = scorer.OnFloats();
+    const Scorer floats = scorer.WithFloats();
     floats.PrepareNode(slot, &scratch->node);
     const bool linked = TryLink(floats, slot, level, entry, scratch);
     if (!linked) scorer.PrepareNode(slot, &scratch->node);  // Restore for the retry.
@@ -119,9 +121,9 @@ bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::En
       AddLink(scorer, neighbor, l, slot, scratch);
     }
   }
-  for (Graph::Entry now = graph_.entry(); level > now.level || now.slot == kNoSlot;
-       now = graph_.entry()) {
-    if (graph_.ReplaceEntry(now, {slot, level})) break;
+  for (Graph::EntryPoint now = graph_.entry_point(); level > now.level || now.slot == kNoSlot;
+       now = graph_.entry_point()) {
+    if (graph_.ReplaceEntryPoint(now, {slot, level})) break;
   }
   return true;
 }
@@ -142,8 +144,8 @@ size_t GraphBuilder::FindCandidates(const GraphSearcher& graph_searcher, Slot sl
 }
 
 // Selects a new node's neighbors on one layer from scratch->candidates.
-void GraphBuilder::SelectNeighbors(const Scorer& scorer, Slot slot, int level, Graph::Entry entry,
-                                   LinkScratch* scratch) {
+void GraphBuilder::SelectNeighbors(const Scorer& scorer, Slot slot, int level,
+                                   Graph::EntryPoint entry, LinkScratch* scratch) {
   std::vector<Candidate>& candidates = scratch->candidates;
   selector_.PreferLive(&candidates);
   if (level == 0) {
@@ -159,7 +161,8 @@ void GraphBuilder::SelectNeighbors(const Scorer& scorer, Slot slot, int level, G
 
 // Fills scratch->lists for each layer that contains both the node and the entry point.
 bool GraphBuilder::FindNeighbors(const GraphSearcher& graph_searcher, const Scorer& scorer,
-                                 Slot slot, int level, Graph::Entry entry, LinkScratch* scratch) {
+                                 Slot slot, int level, Graph::EntryPoint entry,
+                                 LinkScratch* scratch) {
   graph_searcher.Descend(scratch->node, entry, level, ef_construction_, &scratch->graph_search);
   for (int l = std::min(level, entry.level); l >= 0; --l) {
     std::vector<Slot>& list = scratch->lists[static_cast<size_t>(l)];

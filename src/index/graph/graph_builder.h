@@ -45,15 +45,15 @@ class GraphBuilder {
 
  private:
   void OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratch* scratch);
-  bool TryLink(const Scorer& scorer, Slot slot, int level, Graph::Entry entry,
+  bool TryLink(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry,
                LinkScratch* scratch);
   size_t FindCandidates(const GraphSearcher& graph_searcher, Slot slot, int level, size_t ef,
                         LinkScratch* scratch);
-  void SelectNeighbors(const Scorer& scorer, Slot slot, int level, Graph::Entry entry,
+  void SelectNeighbors(const Scorer& scorer, Slot slot, int level, Graph::EntryPoint entry,
                        LinkScratch* scratch);
   // Returns false if the scorer's codes are too noisy to rank the candidates.
   bool FindNeighbors(const GraphSearcher& graph_searcher, const Scorer& scorer, Slot slot,
-                     int level, Graph::Entry entry, LinkScratch* scratch);
+                     int level, Graph::EntryPoint entry, LinkScratch* scratch);
   void SetOwnLinks(Slot slot, int level, LinkScratch* scratch);
   void AddLink(const Scorer& scorer, Slot from, int level, Slot to, LinkScratch* scratch);
   // Like AddLink, but the caller holds the lock of `from`.

@@ -11,13 +11,13 @@ namespace vectron::index {
 namespace {
 
 // In benchmarks, speculatively prefetching the next node's rows helped only for short rows.
-constexpr size_t kAheadRowBytesMax = 256;
+constexpr size_t kPrefetchRowBytesMax = 256;
 
 // A greedy descent can get stuck in an isolated cluster and miss the target in the next one, so
-// wide searches descend with a small beam. Narrow searches do not, because it would dominate their
+// wide searches descend with an ef above 1. Narrow searches do not, because it would dominate their
 // cost.
-constexpr size_t kDescentBeamMax = 8;
-constexpr size_t kDescentBeamDivisor = 8;
+constexpr size_t kDescentEfMax = 8;
+constexpr size_t kDescentEfDivisor = 8;
 
 // Visiting the extra entry points roughly doubles the cost of a search. They are limited to a small
 // fraction of the nodes, so that few in-distribution queries visit them.
@@ -27,17 +27,18 @@ constexpr uint64_t kNodesPerEntryPoint = 32;
 }  // namespace
 
 template <typename Visit>
-void GraphSearcher::VisitEntryPoints(const Prepared& query, Candidate nearest, size_t count_max,
-                                     Visit&& visit) const {
-  constexpr size_t kAhead = 8;
-  const EntryPointSet& entry_points = graph_.entry_points();
+void GraphSearcher::VisitEntryPoints(const PreparedQuery& query, Candidate nearest,
+                                     size_t count_max, Visit&& visit) const {
+  constexpr size_t kPrefetchDistance = 8;
+  const EntryPointSet& entry_points = graph_.extra_entry_points();
   const size_t count =
       std::min<size_t>({count_max, entry_points.size(), slot_limit_ / kNodesPerEntryPoint});
   if (count == 0) return;
-  if (scorer_.Gap(query, nearest.slot, nearest.distance) <= entry_points[count - 1].distance)
+  if (scorer_.ComparableDistance(query, nearest.slot, nearest.distance) <=
+      entry_points[count - 1].distance)
     return;
   for (size_t rank = 0; rank < count; ++rank) {
-    const Slot prefetch_slot = entry_points[std::min(rank + kAhead, count - 1)].slot;
+    const Slot prefetch_slot = entry_points[std::min(rank + kPrefetchDistance, count - 1)].slot;
     if (prefetch_slot < slot_limit_) scorer_.Prefetch(scorer_.Row(prefetch_slot));
     const Slot slot = entry_points[rank].slot;
     if (slot < slot_limit_) visit(Candidate{scorer_.Distance(query, slot), slot});
@@ -45,7 +46,7 @@ void GraphSearcher::VisitEntryPoints(const Prepared& query, Candidate nearest, s
   SearchTrace::AddCompared(count);
 }
 
-Candidate GraphSearcher::ChooseStart(const Prepared& query, Candidate start, size_t ef) const {
+Candidate GraphSearcher::ChooseStart(const PreparedQuery& query, Candidate start, size_t ef) const {
   // Use fewer entry points here. A start node is farther from the query than a search result, so it
   // triggers the check more often.
   VisitEntryPoints(query, start, ef * kEntryPointsPerEf / 4, [&](Candidate candidate) {
@@ -54,28 +55,28 @@ Candidate GraphSearcher::ChooseStart(const Prepared& query, Candidate start, siz
   return start;
 }
 
-Candidate GraphSearcher::Descend(const Prepared& query, Graph::Entry entry, int level, size_t ef,
-                                 GraphSearchScratch* scratch) const {
-  const size_t beam = std::clamp<size_t>(ef / kDescentBeamDivisor, 1, kDescentBeamMax);
+Candidate GraphSearcher::Descend(const PreparedQuery& query, Graph::EntryPoint entry, int level,
+                                 size_t ef, GraphSearchScratch* scratch) const {
+  const size_t descent_ef = std::clamp<size_t>(ef / kDescentEfDivisor, 1, kDescentEfMax);
   scratch->starts.assign(1, {scorer_.Distance(query, entry.slot), entry.slot});
   for (int l = entry.level; l > level; --l) {
-    SearchLayer(query, l, {.width = beam}, scratch);
+    SearchLayer(query, l, {.width = descent_ef}, scratch);
     scratch->starts.assign(1, scratch->pool[0]);
   }
-  if (level == 0 && query.length == 0) AddMaxNormStarts(query, ef, &scratch->starts);
+  if (level == 0 && query.node_norm == 0) AddMaxNormStarts(query, ef, &scratch->starts);
   return *std::min_element(scratch->starts.begin(), scratch->starts.end(), Nearer);
 }
 
 // Adds the nodes whose norm is much larger than that of the current start.
-void GraphSearcher::AddMaxNormStarts(const Prepared& query, size_t count_max,
+void GraphSearcher::AddMaxNormStarts(const PreparedQuery& query, size_t count_max,
                                      std::vector<Candidate>* starts) const {
   const EntryPointSet& max_norm_nodes = graph_.max_norm_nodes();
   const size_t count = std::min(count_max, max_norm_nodes.size());
   if (count == 0) return;
-  const double length_min = Scorer::kSimilarLengthRatio * scorer_.Length(starts->front().slot);
+  const double norm_min = Scorer::kSimilarNormRatio * scorer_.Norm(starts->front().slot);
   for (size_t rank = 0; rank < count; ++rank) {
-    const auto [length, slot] = max_norm_nodes[rank];
-    if (length < length_min) break;
+    const auto [norm, slot] = max_norm_nodes[rank];
+    if (norm < norm_min) break;
     if (slot < slot_limit_) starts->push_back({scorer_.Distance(query, slot), slot});
   }
   SearchTrace::AddCompared(starts->size() - 1);
@@ -87,16 +88,16 @@ void GraphSearcher::StartFromResults(GraphSearchScratch* scratch) {
 }
 
 // Tracks visited nodes in the smaller of two structures: a VisitedSet, which has one bit per slot,
-// or a VisitedFilter, which is sized by the beam.
-bool GraphSearcher::SearchLayer(const Prepared& query, int level, const Beam& beam,
+// or a LossyVisitedSet, which is sized by ef.
+bool GraphSearcher::SearchLayer(const PreparedQuery& query, int level, const Beam& beam,
                                 GraphSearchScratch* scratch) const {
   return scorer_.WithRows([&](const auto& rows) {
     VisitedSet* const all = &scratch->visited;
     if (level > 0) return Run<false>(query, level, beam, rows, all, scratch);
-    if (VisitedFilter::BytesOf(beam.width) >= slot_limit_ / 8) {
+    if (LossyVisitedSet::BytesOf(beam.width) >= slot_limit_ / 8) {
       return Run<true>(query, level, beam, rows, all, scratch);
     }
-    return Run<true>(query, level, beam, rows, &scratch->filter, scratch);
+    return Run<true>(query, level, beam, rows, &scratch->lossy_visited, scratch);
   });
 }
 
@@ -106,7 +107,7 @@ size_t GraphSearcher::Gather(Slot node, int level, const Rows& rows, Visited* vi
   size_t count = 0;
   graph_.ForEachMarkedLink(node, level, [&](Slot neighbor) {
     const bool in_view = neighbor < slot_limit_;
-    if constexpr (std::is_same_v<Visited, VisitedFilter>) {
+    if constexpr (std::is_same_v<Visited, LossyVisitedSet>) {
       // Branch-free, because whether a neighbor is new is unpredictable.
       scratch->slots[count] = neighbor;
       count += static_cast<size_t>(in_view & visited->Insert(neighbor));
@@ -135,12 +136,12 @@ void GraphSearcher::PrefetchNextRows(const CandidatePool& pool, const Rows& rows
 }
 
 template <bool kBase, typename Visited, typename Rows>
-bool GraphSearcher::Run(const Prepared& query, int level, const Beam& beam, const Rows& rows,
+bool GraphSearcher::Run(const PreparedQuery& query, int level, const Beam& beam, const Rows& rows,
                         Visited* visited, GraphSearchScratch* scratch) const {
   constexpr uint32_t kNodesPerCharge = 64;
-  // VisitedFilter is used only when the index is much larger than the CPU caches.
-  constexpr bool kIsLarge = std::is_same_v<Visited, VisitedFilter>;
-  const bool rows_ahead = kIsLarge && scorer_.row_bytes() <= kAheadRowBytesMax;
+  // LossyVisitedSet is used only when the index is much larger than the CPU caches.
+  constexpr bool kIsLarge = std::is_same_v<Visited, LossyVisitedSet>;
+  const bool prefetch_next_rows = kIsLarge && scorer_.row_bytes() <= kPrefetchRowBytesMax;
   CandidatePool& pool = scratch->pool;
   visited->Reset(kIsLarge ? beam.width : slot_limit_);
   pool.Reset(beam.width_max());
@@ -165,13 +166,13 @@ bool GraphSearcher::Run(const Prepared& query, int level, const Beam& beam, cons
       return false;
     const size_t count = Gather(node, kBase ? 0 : level, rows, visited, scratch);
     compared_count += count;
-    if (rows_ahead) PrefetchNextRows(pool, rows);
+    if (prefetch_next_rows) PrefetchNextRows(pool, rows);
     scorer_.Distances(query, scratch->rows.data(), count, scratch->distances.data());
     scorer_.AdjustForNorms(query, scratch->slots.data(), count, scratch->distances.data());
     for (size_t i = 0; i < count; ++i) {
       const Candidate candidate{scratch->distances[i], scratch->slots[i]};
       if (candidate.distance >= bound) continue;
-      // VisitedFilter is lossy, so the node may already be in the pool.
+      // LossyVisitedSet is lossy, so the node may already be in the pool.
       const bool inserted = kIsLarge ? pool.InsertUnique(candidate.distance, candidate.slot)
                                      : pool.Insert(candidate.distance, candidate.slot);
       // The node may be expanded next, and loading its list is the slowest step here.

@@ -21,36 +21,38 @@ struct GraphSearchScratch {
   static constexpr size_t kDegreeMax = 512;
 
   VisitedSet visited;
-  VisitedFilter filter;
+  LossyVisitedSet lossy_visited;
   CandidatePool pool;
-  std::vector<Candidate> starts;  // Entry points of the next SearchLayer call.
+  std::vector<Candidate> starts;  // Start nodes of the next SearchLayer call.
   std::array<Slot, kDegreeMax> slots;
-  std::array<Slot, kDegreeMax> between;  // Non-matching nodes that a two-hop search passes through.
+  // Non-matching nodes that a two-hop search passes through.
+  std::array<Slot, kDegreeMax> intermediates;
   std::array<const std::byte*, kDegreeMax> rows;
   std::array<float, kDegreeMax> distances;
 };
 
 // Defines which candidates a search keeps and expands (adaptive ef). It keeps the `width` nearest,
-// plus those almost as near as the `k`-th, up to `expansion_max` times `width` in total. When
+// plus those almost as near as the `k`-th, up to `growth_max` times `width` in total. When
 // hundreds of candidates are almost equally near, distances give little guidance and a fixed ef
 // loses the most recall.
 struct Beam {
-  size_t width = 0;
-  size_t expansion_max = 1;
+  size_t width = 0;  // ef
+  size_t growth_max = 1;
   size_t k = 1;  // At most `width`.
   // A candidate is almost as near as the k-th if its distance is less than `distance_ratio` times
   // that of the k-th, both measured from `min_distance` (Scorer::MinDistance).
   float distance_ratio = 1;
   float min_distance = 0;
 
-  size_t width_max() const { return width * expansion_max; }
+  size_t width_max() const { return width * growth_max; }
   // Drops the candidates outside the beam from `pool`, whose capacity must be width_max(). Returns
   // the distance that a new candidate must be below.
   float Prune(CandidatePool* pool) const {
-    if (expansion_max == 1 || pool->size() < width) return pool->bound();
-    const float near = min_distance + distance_ratio * ((*pool)[k - 1].distance - min_distance);
-    pool->PruneBeyond(width, near);
-    return std::min(std::max((*pool)[width - 1].distance, near), pool->bound());
+    if (growth_max == 1 || pool->size() < width) return pool->bound();
+    const float near_bound =
+        min_distance + distance_ratio * ((*pool)[k - 1].distance - min_distance);
+    pool->PruneBeyond(width, near_bound);
+    return std::min(std::max((*pool)[width - 1].distance, near_bound), pool->bound());
   }
 };
 
@@ -74,29 +76,29 @@ class GraphSearcher {
   // Descends from `entry` through the layers above `level` and sets scratch->starts for a search of
   // width `ef`. The starts are the best node found and, for the inner product metric, the
   // largest-norm nodes. Returns the best start.
-  Candidate Descend(const Prepared& query, Graph::Entry entry, int level, size_t ef,
+  Candidate Descend(const PreparedQuery& query, Graph::EntryPoint entry, int level, size_t ef,
                     GraphSearchScratch* scratch) const;
 
   // Runs a best-first search of `level` from scratch->starts. On layer 0, a search that ends far
   // from the query continues from the extra entry points. Leaves the results in scratch->pool,
   // which is full unless fewer nodes than the beam width were found. Returns false if this
   // thread's budget is exhausted.
-  bool SearchLayer(const Prepared& query, int level, const Beam& beam,
+  bool SearchLayer(const PreparedQuery& query, int level, const Beam& beam,
                    GraphSearchScratch* scratch) const;
-  // Makes the results of the last search the entry points of the next one.
+  // Makes the results of the last search the start nodes of the next one.
   static void StartFromResults(GraphSearchScratch* scratch);
 
   // Returns `start`, or a nearer extra entry point if `start` is far from the query. Used by
   // filtered searches.
-  Candidate ChooseStart(const Prepared& query, Candidate start, size_t ef) const;
+  Candidate ChooseStart(const PreparedQuery& query, Candidate start, size_t ef) const;
 
  private:
-  void AddMaxNormStarts(const Prepared& query, size_t count_max,
+  void AddMaxNormStarts(const PreparedQuery& query, size_t count_max,
                         std::vector<Candidate>* starts) const;
   // Calls visit(candidate) for up to `count_max` extra entry points, but only if the distance from
   // the query to `nearest` exceeds the length of the last one's edge in the spanning tree.
   template <typename Visit>
-  void VisitEntryPoints(const Prepared& query, Candidate nearest, size_t count_max,
+  void VisitEntryPoints(const PreparedQuery& query, Candidate nearest, size_t count_max,
                         Visit&& visit) const;
   // Stores the unvisited neighbors of `node` and their rows in the scratch, and returns their
   // number.
@@ -106,8 +108,8 @@ class GraphSearcher {
   template <typename Rows>
   void PrefetchNextRows(const CandidatePool& pool, const Rows& rows) const;
   template <bool kBase, typename Visited, typename Rows>
-  bool Run(const Prepared& query, int level, const Beam& beam, const Rows& rows, Visited* visited,
-           GraphSearchScratch* scratch) const;
+  bool Run(const PreparedQuery& query, int level, const Beam& beam, const Rows& rows,
+           Visited* visited, GraphSearchScratch* scratch) const;
 
   const Graph& graph_;
   const Scorer& scorer_;

@@ -13,10 +13,10 @@ namespace {
 
 constexpr uint64_t kSeed = 7;
 
-using Place = std::pair<Slot, int>;  // Slot and level.
+using ListId = std::pair<Slot, int>;  // Slot and level.
 
-std::map<Place, std::atomic<Slot>*> AllLinks(const Graph& graph, Slot slots) {
-  std::map<Place, std::atomic<Slot>*> links;
+std::map<ListId, std::atomic<Slot>*> AllLinks(const Graph& graph, Slot slots) {
+  std::map<ListId, std::atomic<Slot>*> links;
   for (Slot slot = 0; slot < slots; ++slot) {
     for (int level = 0; level <= graph.LevelOf(slot); ++level) {
       links[{slot, level}] = graph.Links(slot, level);
@@ -33,18 +33,18 @@ TEST(Graph, NeighborListsDoNotOverlap) {
   const auto links = AllLinks(graph, kSlots);
   int highest = 0;
   std::set<std::atomic<Slot>*> allocated;
-  for (const auto& [place, first] : links) {
-    highest = std::max(highest, place.second);
-    for (uint32_t i = 0; i < graph.degree_max(place.second); ++i) {
-      EXPECT_TRUE(allocated.insert(first + i).second) << place.first << " on " << place.second;
+  for (const auto& [id, first] : links) {
+    highest = std::max(highest, id.second);
+    for (uint32_t i = 0; i < graph.degree_max(id.second); ++i) {
+      EXPECT_TRUE(allocated.insert(first + i).second) << id.first << " on " << id.second;
     }
   }
   EXPECT_GE(highest, 8);
-  for (const auto& [place, first] : links) graph.SetLinks(place.first, place.second, {place.first});
-  for (const auto& [place, first] : links) {
+  for (const auto& [id, first] : links) graph.SetLinks(id.first, id.second, {id.first});
+  for (const auto& [id, first] : links) {
     std::vector<Slot> found;
-    graph.CopyLinks(place.first, place.second, &found);
-    EXPECT_EQ(found, std::vector<Slot>{place.first});
+    graph.CopyLinks(id.first, id.second, &found);
+    EXPECT_EQ(found, std::vector<Slot>{id.first});
   }
 }
 

@@ -10,7 +10,7 @@
 namespace vectron::index {
 namespace {
 
-float AlphaOf(const Scorer& scorer) { return scorer.squares() ? 1.21f : 1.1f; }
+float AlphaOf(const Scorer& scorer) { return scorer.is_squared() ? 1.21f : 1.1f; }
 
 // Number of candidates examined after the list is full.
 constexpr size_t kExaminedMax = 8;
@@ -55,7 +55,7 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
   const std::vector<Candidate>& candidates = scratch->candidates;
   const size_t count = std::min(candidates.size(), kCompared);
   if (count == 0) return false;
-  const Scorer floats = scorer.OnFloats();
+  const Scorer floats = scorer.WithFloats();
   std::array<const std::byte*, kCompared> rows;
   std::array<float, kCompared> coded;
   std::array<float, kCompared> exact;
@@ -73,13 +73,13 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
   const double bound = scorer.ToMetric(scratch->graph_search.pool.bound());
   bool needs_fallback = noise.ExpectedRecallLoss(exact.data(), count, bound) > loss_max;
   // Selection depends on ratios of distances, so also limit the relative error.
-  const double noise_max = floats.squares() ? 0.25 : 0.125;
+  const double noise_max = floats.is_squared() ? 0.25 : 0.125;
   const double sum = std::accumulate(exact.begin(), exact.begin() + count, 0.0);
   // Vectors much closer together than one quantization step all get the same code distance. Their
   // error then appears as bias rather than deviation, and is as large as the distances.
   const double off_by = std::max(noise.deviation(), std::abs(noise.bias()));
   needs_fallback = needs_fallback || off_by * static_cast<double>(count) > noise_max * sum;
-  scorer.Report(needs_fallback);
+  scorer.RecordFallback(needs_fallback);
   return needs_fallback;
 }
 
@@ -173,10 +173,10 @@ void NeighborSelector::Add(const Scorer& scorer, Limits limits, LinkScratch* scr
     if (is_overflow) {
       const auto last = std::find(dominated.rbegin(), dominated.rend(), 1);
       if (last == dominated.rend()) break;
-      const auto place = dominated.rend() - last - 1;
-      dominated.erase(dominated.begin() + place);
-      selected.erase(selected.begin() + place);
-      rows.erase(rows.begin() + place);
+      const auto position = dominated.rend() - last - 1;
+      dominated.erase(dominated.begin() + position);
+      selected.erase(selected.begin() + position);
+      rows.erase(rows.begin() + position);
     }
     selected.push_back(candidate.slot);
     rows.push_back(scorer.Row(candidate.slot));

@@ -11,9 +11,9 @@ namespace vectron::index {
 // Per-thread buffers for graph construction, reused from one node to the next.
 struct LinkScratch {
   GraphSearchScratch graph_search;
-  Prepared node;    // The node being inserted.
-  Prepared origin;  // The node whose list is being pruned.
-  Prepared pivot;   // The candidate being compared with the selected neighbors.
+  PreparedQuery node;    // The node being inserted.
+  PreparedQuery origin;  // The node whose list is being pruned.
+  PreparedQuery pivot;   // The candidate being compared with the selected neighbors.
   std::vector<Candidate> candidates;
   std::vector<Candidate> nearest;
   std::vector<Slot> neighbors;

@@ -11,16 +11,16 @@ namespace vectron::index {
 // A lossy visited set, implemented as a direct-mapped hash table in which a collision evicts the
 // previous slot. An evicted slot is reported as new again, so the search must tolerate revisits.
 //
-// Its size depends on the beam width rather than the index size, and is typically a few KB, which
+// Its size depends on ef rather than the index size, and is typically a few KB, which
 // fit in the L1 cache. Not thread-safe.
-class VisitedFilter {
+class LossyVisitedSet {
  public:
-  // Returns the table size in bytes for the given beam width.
-  static size_t BytesOf(size_t beam) { return SizeOf(beam) * sizeof(uint32_t); }
+  // Returns the table size in bytes for the given ef.
+  static size_t BytesOf(size_t ef) { return SizeOf(ef) * sizeof(uint32_t); }
 
-  // Clears the table and sizes it for the given beam width.
-  void Reset(size_t beam) {
-    const size_t size = SizeOf(beam);
+  // Clears the table and sizes it for the given ef.
+  void Reset(size_t ef) {
+    const size_t size = SizeOf(ef);
     shift_ = 32 - std::countr_zero(size);
     entries_.assign(size, kNone);
   }
@@ -34,13 +34,13 @@ class VisitedFilter {
   }
 
  private:
-  // A search visits about 20 slots per unit of beam width at M = 16.
-  static constexpr size_t kEntriesPerBeam = 64;
-  static constexpr size_t kBeamMin = 16;
-  static constexpr size_t kBeamMax = size_t{1} << 16;
+  // A search visits about 20 slots per unit of ef at M = 16.
+  static constexpr size_t kEntriesPerEf = 64;
+  static constexpr size_t kEfMin = 16;
+  static constexpr size_t kEfMax = size_t{1} << 16;
   static constexpr uint32_t kNone = ~uint32_t{0};
-  static size_t SizeOf(size_t beam) {
-    return std::bit_ceil(std::clamp(beam, kBeamMin, kBeamMax) * kEntriesPerBeam);
+  static size_t SizeOf(size_t ef) {
+    return std::bit_ceil(std::clamp(ef, kEfMin, kEfMax) * kEntriesPerEf);
   }
 
   // Fibonacci hashing (Knuth, TAOCP 3, 6.4): 2^32 divided by the golden ratio.

@@ -32,53 +32,53 @@ TEST(VisitedSet, TracksVisitedSlots) {
   }
 }
 
-TEST(VisitedFilter, HasNoFalsePositives) {
-  VisitedFilter visited;
+TEST(LossyVisitedSet, HasNoFalsePositives) {
+  LossyVisitedSet visited;
   for (uint64_t round = 0; round < 5; ++round) {
     visited.Reset(16);
     std::set<uint32_t> seen;
-    size_t forgotten = 0;
+    size_t evicted = 0;
     for (const uint32_t slot : RandomSlots(3000, 2000, round)) {
       const bool is_new = seen.insert(slot).second;
       const bool reported_new = visited.Insert(slot);
       if (is_new) {
         EXPECT_TRUE(reported_new);
       } else {
-        forgotten += reported_new;
+        evicted += reported_new;
       }
     }
     // There are more slots than table entries.
-    EXPECT_GT(forgotten, 0u);
+    EXPECT_GT(evicted, 0u);
   }
 }
 
-TEST(VisitedFilter, RemembersMostVisitedSlots) {
-  VisitedFilter visited;
-  for (const size_t beam : {16u, 50u, 200u, 1000u}) {
-    visited.Reset(beam);
+TEST(LossyVisitedSet, RetainsMostVisitedSlots) {
+  LossyVisitedSet visited;
+  for (const size_t ef : {16u, 50u, 200u, 1000u}) {
+    visited.Reset(ef);
     const std::vector<uint32_t> slots =
-        RandomSlots(20 * beam, uint32_t{1} << 31, static_cast<uint64_t>(beam));
+        RandomSlots(20 * ef, uint32_t{1} << 31, static_cast<uint64_t>(ef));
     for (const uint32_t slot : slots) visited.Insert(slot);
-    size_t remembered = 0;
-    for (const uint32_t slot : slots) remembered += !visited.Insert(slot);
-    EXPECT_GT(remembered, slots.size() * 7 / 10) << beam;
+    size_t retained = 0;
+    for (const uint32_t slot : slots) retained += !visited.Insert(slot);
+    EXPECT_GT(retained, slots.size() * 7 / 10) << ef;
   }
 }
 
-TEST(VisitedFilter, SizeScalesWithBeamWidth) {
-  EXPECT_EQ(VisitedFilter::BytesOf(0), VisitedFilter::BytesOf(16));
-  EXPECT_EQ(VisitedFilter::BytesOf(64), 64u * 64 * sizeof(uint32_t));
-  EXPECT_EQ(VisitedFilter::BytesOf(65), 2 * VisitedFilter::BytesOf(64));
-  // The size is capped, so that a beam as wide as the index does not use more memory than the
+TEST(LossyVisitedSet, SizeScalesWithEf) {
+  EXPECT_EQ(LossyVisitedSet::BytesOf(0), LossyVisitedSet::BytesOf(16));
+  EXPECT_EQ(LossyVisitedSet::BytesOf(64), 64u * 64 * sizeof(uint32_t));
+  EXPECT_EQ(LossyVisitedSet::BytesOf(65), 2 * LossyVisitedSet::BytesOf(64));
+  // The size is capped, so that an ef as large as the index does not use more memory than the
   // index.
-  EXPECT_EQ(VisitedFilter::BytesOf(~size_t{0}), VisitedFilter::BytesOf(size_t{1} << 16));
+  EXPECT_EQ(LossyVisitedSet::BytesOf(~size_t{0}), LossyVisitedSet::BytesOf(size_t{1} << 16));
 }
 
-// The index is large enough for searches to use VisitedFilter.
-TEST(VisitedFilter, SearchReturnsNoDuplicatesDespiteEvictions) {
+// The index is large enough for searches to use LossyVisitedSet.
+TEST(LossyVisitedSet, SearchReturnsNoDuplicatesDespiteEvictions) {
   constexpr size_t kCount = 40'000;
   constexpr uint32_t kEf = 16;
-  ASSERT_LT(VisitedFilter::BytesOf(kEf), kCount / 8);
+  ASSERT_LT(LossyVisitedSet::BytesOf(kEf), kCount / 8);
   IndexOptions options;
   options.dimension = 8;
   options.m = 8;

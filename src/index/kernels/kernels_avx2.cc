@@ -132,9 +132,9 @@ void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, s
 // Loads eight floats starting at `d`, padded with zeros past the end.
 inline __m256 Floats(const float* values, size_t d, size_t dimension) {
   if (d + 8 <= dimension) return _mm256_loadu_ps(values + d);
-  const __m256i places = _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7);
+  const __m256i lane_indexes = _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7);
   const __m256i mask =
-      _mm256_cmpgt_epi32(_mm256_set1_epi32(static_cast<int>(dimension - d)), places);
+      _mm256_cmpgt_epi32(_mm256_set1_epi32(static_cast<int>(dimension - d)), lane_indexes);
   return _mm256_maskload_ps(values + d, mask);
 }
 
@@ -199,15 +199,15 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
   size_t outside = 0;
   size_t d = 0;
   for (; d + 8 <= dimension; d += 8) {
-    const __m256 place =
+    const __m256 scaled =
         _mm256_mul_ps(_mm256_sub_ps(_mm256_loadu_ps(vector + d), _mm256_loadu_ps(low + d)),
                       _mm256_loadu_ps(inverse_step + d));
-    const __m256 below = _mm256_cmp_ps(place, _mm256_set1_ps(-0.5f), _CMP_LT_OQ);
-    const __m256 above = _mm256_cmp_ps(place, _mm256_set1_ps(255.5f), _CMP_GT_OQ);
+    const __m256 below = _mm256_cmp_ps(scaled, _mm256_set1_ps(-0.5f), _CMP_LT_OQ);
+    const __m256 above = _mm256_cmp_ps(scaled, _mm256_set1_ps(255.5f), _CMP_GT_OQ);
     outside += static_cast<size_t>(
         __builtin_popcount(static_cast<unsigned>(_mm256_movemask_ps(_mm256_or_ps(below, above)))));
     const __m256 clipped =
-        _mm256_min_ps(_mm256_max_ps(place, _mm256_setzero_ps()), _mm256_set1_ps(255.0f));
+        _mm256_min_ps(_mm256_max_ps(scaled, _mm256_setzero_ps()), _mm256_set1_ps(255.0f));
     const __m256i wide = _mm256_cvtps_epi32(clipped);
     const __m128i words =
         _mm_packus_epi32(_mm256_castsi256_si128(wide), _mm256_extracti128_si256(wide, 1));

@@ -178,14 +178,14 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
   size_t outside = 0;
   for (size_t d = 0; d < dimension; d += 16) {
     const __mmask16 mask = SixteenMask(dimension - d);
-    const __m512 place = _mm512_mul_ps(_mm512_sub_ps(_mm512_maskz_loadu_ps(mask, vector + d),
-                                                     _mm512_maskz_loadu_ps(mask, low + d)),
-                                       _mm512_maskz_loadu_ps(mask, inverse_step + d));
-    const unsigned below = _mm512_cmp_ps_mask(place, _mm512_set1_ps(-0.5f), _CMP_LT_OQ);
-    const unsigned above = _mm512_cmp_ps_mask(place, _mm512_set1_ps(255.5f), _CMP_GT_OQ);
+    const __m512 scaled = _mm512_mul_ps(_mm512_sub_ps(_mm512_maskz_loadu_ps(mask, vector + d),
+                                                      _mm512_maskz_loadu_ps(mask, low + d)),
+                                        _mm512_maskz_loadu_ps(mask, inverse_step + d));
+    const unsigned below = _mm512_cmp_ps_mask(scaled, _mm512_set1_ps(-0.5f), _CMP_LT_OQ);
+    const unsigned above = _mm512_cmp_ps_mask(scaled, _mm512_set1_ps(255.5f), _CMP_GT_OQ);
     outside += static_cast<size_t>(__builtin_popcount(below | above));
     const __m512 clipped =
-        _mm512_min_ps(_mm512_max_ps(place, _mm512_setzero_ps()), _mm512_set1_ps(255.0f));
+        _mm512_min_ps(_mm512_max_ps(scaled, _mm512_setzero_ps()), _mm512_set1_ps(255.0f));
     _mm_mask_storeu_epi8(code + d, mask, _mm512_cvtepi32_epi8(_mm512_cvtps_epi32(clipped)));
   }
   return outside;

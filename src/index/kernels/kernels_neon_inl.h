@@ -185,13 +185,14 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
     uint16x4_t words[2];
     for (size_t half = 0; half < 2; ++half) {
       const size_t at = d + 4 * half;
-      const float32x4_t place = vmulq_f32(vsubq_f32(vld1q_f32(vector + at), vld1q_f32(low + at)),
-                                          vld1q_f32(inverse_step + at));
-      const uint32x4_t below = vcltq_f32(place, vdupq_n_f32(-0.5f));
-      const uint32x4_t above = vcgtq_f32(place, vdupq_n_f32(255.5f));
+      const float32x4_t scaled = vmulq_f32(vsubq_f32(vld1q_f32(vector + at), vld1q_f32(low + at)),
+                                           vld1q_f32(inverse_step + at));
+      const uint32x4_t below = vcltq_f32(scaled, vdupq_n_f32(-0.5f));
+      const uint32x4_t above = vcgtq_f32(scaled, vdupq_n_f32(255.5f));
       outside = vaddq_u32(outside, vorrq_u32(below, above));
       // If one operand is NaN, these intrinsics return the other.
-      const float32x4_t clipped = vminnmq_f32(vmaxnmq_f32(place, vdupq_n_f32(0)), vdupq_n_f32(255));
+      const float32x4_t clipped =
+          vminnmq_f32(vmaxnmq_f32(scaled, vdupq_n_f32(0)), vdupq_n_f32(255));
       words[half] = vmovn_u32(vcvtnq_u32_f32(clipped));
     }
     vst1_u8(code + d, vmovn_u16(vcombine_u16(words[0], words[1])));

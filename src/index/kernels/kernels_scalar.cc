@@ -121,10 +121,10 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
               uint8_t* code) {
   size_t outside = 0;
   for (size_t d = 0; d < dimension; ++d) {
-    const float place = (vector[d] - low[d]) * inverse_step[d];
-    outside += place < -0.5f || place > 255.5f;
+    const float scaled = (vector[d] - low[d]) * inverse_step[d];
+    outside += scaled < -0.5f || scaled > 255.5f;
     // This comparison order maps NaN (infinity times zero) to 0, as the SIMD kernels do.
-    const float clipped = !(place > 0.0f) ? 0.0f : place > 255.0f ? 255.0f : place;
+    const float clipped = !(scaled > 0.0f) ? 0.0f : scaled > 255.0f ? 255.0f : scaled;
     code[d] = static_cast<uint8_t>(__builtin_rintf(clipped));
   }
   return outside;

@@ -336,7 +336,7 @@ TEST_P(EveryIsa, FloatKernelsOverflowWhereTheSumDoes) {
 
 // Includes out-of-range inputs such as extreme floats and empty ranges.
 TEST_P(EveryIsa, EncodeMatchesScalarKernel) {
-  constexpr float kMost = 3.4e38f;
+  constexpr float kLargest = 3.4e38f;
   Random random(5);
   for (const size_t dimension : kDimensions) {
     std::vector<float> vector(dimension);
@@ -346,8 +346,8 @@ TEST_P(EveryIsa, EncodeMatchesScalarKernel) {
       vector[d] = static_cast<float>(random.Uniform() * 400 - 60);
       low[d] = static_cast<float>(random.Uniform());
       inverse_step[d] = static_cast<float>(random.Uniform());
-      if (d % 7 == 3) vector[d] = d % 2 == 0 ? kMost : -kMost;
-      if (d % 7 == 3 && d % 3 == 0) low[d] = d % 2 == 0 ? -kMost : kMost;
+      if (d % 7 == 3) vector[d] = d % 2 == 0 ? kLargest : -kLargest;
+      if (d % 7 == 3 && d % 3 == 0) low[d] = d % 2 == 0 ? -kLargest : kLargest;
       if (d % 5 == 3) inverse_step[d] = 0;
       if (d % 11 == 5) inverse_step[d] = FLT_MAX;
       // Values halfway between two codes, and half a step outside the range.

@@ -49,7 +49,7 @@ bool SlabArray::AddSlab() {
 uint64_t SlabArray::Discard(uint64_t first, uint64_t count) {
   uint64_t bytes = 0;
   for (uint64_t i = first; i < first + count;) {
-    const uint64_t contiguous = std::min(first + count - i, slab_count() - (i & mask_));
+    const uint64_t contiguous = std::min(first + count - i, elements_per_slab() - (i & mask_));
     bytes += index::Discard(At(i), contiguous * stride_);
     i += contiguous;
   }

@@ -51,7 +51,7 @@ class SlabArray {
   size_t stride_bytes() const { return stride_; }
   // Returns the number of elements per slab. Elements [i, i + n) are contiguous if i is a multiple
   // of this value and n does not exceed it.
-  uint64_t slab_count() const { return mask_ + 1; }
+  uint64_t elements_per_slab() const { return mask_ + 1; }
 
   // Returns the memory of the reserved elements [first, first + count) to the OS. They read as
   // zeros until written again. Returns the number of bytes released. Any thread may call this while

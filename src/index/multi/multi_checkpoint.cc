@@ -49,7 +49,7 @@ class Reader {
  public:
   explicit Reader(const std::string& path) : path_(path), file_(path, std::ios::binary) {
     std::error_code error;
-    left_bytes_ = std::filesystem::file_size(path, error);
+    remaining_bytes_ = std::filesystem::file_size(path, error);
     if (error) file_.setstate(std::ios::failbit);
   }
 
@@ -58,19 +58,19 @@ class Reader {
   }
   Status Read(void* data, uint64_t bytes) {
     if (!file_) return Internal(fmt::format("cannot read checkpoint {}", path_));
-    if (bytes > left_bytes_) return CorruptionError("unexpected end of file");
-    left_bytes_ -= bytes;
+    if (bytes > remaining_bytes_) return CorruptionError("unexpected end of file");
+    remaining_bytes_ -= bytes;
     if (file_.read(static_cast<char*>(data), static_cast<std::streamsize>(bytes))) {
       return OkStatus();
     }
     return Internal(fmt::format("cannot read checkpoint {}", path_));
   }
-  uint64_t left_bytes() const { return left_bytes_; }
+  uint64_t remaining_bytes() const { return remaining_bytes_; }
 
  private:
   const std::string path_;
   std::ifstream file_;
-  uint64_t left_bytes_ = 0;
+  uint64_t remaining_bytes_ = 0;
 };
 
 Status ReadHeader(uint32_t dimension, Reader* file) {
@@ -126,12 +126,12 @@ Status ReadMultiCheckpoint(const std::string& path, uint32_t dimension, const Ad
       return file.CorruptionError("entry checksum mismatch");
     }
     if (entry.slot == kNoSlot) {
-      const bool is_end = entry.label == count && file.left_bytes() == 0;
+      const bool is_end = entry.label == count && file.remaining_bytes() == 0;
       return is_end ? OkStatus() : file.CorruptionError("document count mismatch or trailing data");
     }
     const uint64_t bytes = uint64_t{entry.value_count} * sizeof(float);
     if (entry.slot < next_slot || entry.value_count == 0 || entry.value_count % dimension != 0 ||
-        bytes > file.left_bytes()) {
+        bytes > file.remaining_bytes()) {
       return file.CorruptionError("entry has an invalid slot or size");
     }
     next_slot = entry.slot + uint64_t{1};

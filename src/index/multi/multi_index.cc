@@ -71,20 +71,21 @@ MultiIndex::DocumentPtr MultiIndex::At(Slot slot) const {
 }
 
 void MultiIndex::SetDocument(Slot slot, DocumentPtr document) {
-  const size_t place = slot / kChunkSlots;
-  const Chunks now = CopyChunks();
-  const bool exists = place < now.size() && now[place] != nullptr;
-  auto changed = exists ? std::make_shared<Chunk>(*now[place]) : std::make_shared<Chunk>();
+  const size_t chunk_index = slot / kChunkSlots;
+  const Chunks current = CopyChunks();
+  const bool exists = chunk_index < current.size() && current[chunk_index] != nullptr;
+  auto changed =
+      exists ? std::make_shared<Chunk>(*current[chunk_index]) : std::make_shared<Chunk>();
   const DocumentPtr before = std::exchange((*changed)[slot % kChunkSlots], document);
-  const auto bytes_of = [](const DocumentPtr& of) {
-    return of == nullptr ? 0 : sizeof(Document) + of->values.capacity() * sizeof(float);
+  const auto bytes_of = [](const DocumentPtr& doc) {
+    return doc == nullptr ? 0 : sizeof(Document) + doc->values.capacity() * sizeof(float);
   };
   // Destroys the old chunk after the lock is released.
   std::shared_ptr<const Chunk> other = std::move(changed);
   MutexLock lock(mutex_);
-  if (place >= chunks_.size()) chunks_.resize(place + 1);
+  if (chunk_index >= chunks_.size()) chunks_.resize(chunk_index + 1);
   if (!exists) stats_.memory_bytes += sizeof(Chunk);
-  std::swap(chunks_[place], other);
+  std::swap(chunks_[chunk_index], other);
   stats_.memory_bytes += bytes_of(document);
   stats_.memory_bytes -= bytes_of(before);
   stats_.live_count += document == nullptr ? 0 : 1;
@@ -145,23 +146,22 @@ Status MultiIndex::ForEach(const Chunks& chunks, Visit&& visit) {
 float MultiIndex::Distance(std::span<const float> query, std::span<const float> vectors) const {
   const size_t size = options_.dimension;
   const bool is_cosine = options_.metric == Metric::kCosine;
-  const auto length_of = [&](const float* vector) {
-    const float length = is_cosine ? std::sqrt(Product(vector, vector, size)) : 1;
-    return length == 0 ? 1 : length;  // A zero vector scores 0.
+  const auto norm_of = [&](const float* vector) {
+    const float norm = is_cosine ? std::sqrt(Product(vector, vector, size)) : 1;
+    return norm == 0 ? 1 : norm;  // A zero vector scores 0.
   };
-  std::vector<float> lengths;
-  for (size_t j = 0; j < vectors.size(); j += size)
-    lengths.push_back(length_of(vectors.data() + j));
+  std::vector<float> norms;
+  for (size_t j = 0; j < vectors.size(); j += size) norms.push_back(norm_of(vectors.data() + j));
   float sum = 0;
   for (size_t i = 0; i < query.size(); i += size) {
-    if (!ChargeWork(lengths.size() * work::Comparison(size))) break;
-    const float length = length_of(query.data() + i);
+    if (!ChargeWork(norms.size() * work::Comparison(size))) break;
+    const float norm = norm_of(query.data() + i);
     float nearest = std::numeric_limits<float>::infinity();
     for (size_t j = 0; j < vectors.size(); j += size) {
       const float distance =
           DistanceOfPair(options_.metric, query.data() + i, vectors.data() + j, size);
       // Divide twice, because the product of two small norms could underflow to 0.
-      nearest = std::min(nearest, distance / length / lengths[j / size]);
+      nearest = std::min(nearest, distance / norm / norms[j / size]);
     }
     sum += nearest;
   }

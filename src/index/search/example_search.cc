@@ -22,12 +22,12 @@ namespace {
 // Maps any real number monotonically into (0, 1).
 float FastSigmoid(float x) { return 0.5f * (x / (1 + std::abs(x)) + 1); }
 
-bool GrowsWithDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
+bool IsSmallerScoreBetter(Metric metric) { return IsBetterScore(metric, 0, 1); }
 
 // Converts a Hit's distance to the similarity that ExampleScoring uses.
 float SimilarityOf(Metric metric, float distance) {
   if (metric == Metric::kL2) return -distance * distance;
-  return GrowsWithDistance(metric) ? -distance : ScoreOf(metric, distance);
+  return IsSmallerScoreBetter(metric) ? -distance : ScoreOf(metric, distance);
 }
 
 // Number of seeds searched per round, and the minimum k of each search.
@@ -66,7 +66,7 @@ class ScoredOrder {
   bool IsAfterCursor(const Scored& hit) const {
     if (!options_.after.has_value()) return true;
     if (hit.score != options_.after->score) return hit.score < options_.after->score;
-    return options_.after->is_before && options_.after->is_before(hit.label);
+    return options_.after->is_label_after && options_.after->is_label_after(hit.label);
   }
   // Returns the best k hits, with unique labels.
   std::vector<ScoredHit> Best(std::vector<Scored> scored) const {
@@ -92,8 +92,8 @@ class ExampleSearch {
 
   StatusOr<std::vector<ScoredHit>> Run() {
     const IndexStats stats = index_.Stats();
-    const uint64_t matches = std::min(options_.filter_count.value_or(stats.live_count),  //
-                                      stats.live_count);
+    const uint64_t matches =
+        std::min(options_.filter_count.value_or(stats.live_count), stats.live_count);
     if (matches == 0) return std::vector<ScoredHit>();
     const IndexOptions& index_options = index_.options();
     constexpr uint64_t kRowOverheadComponents = 128;
@@ -101,8 +101,8 @@ class ExampleSearch {
                           index_options.scanned_components_max;
     if (is_small || options_.exact) {
       // Allow for vectors that were added after the count was read.
-      constexpr uint64_t kMore = 1'024;
-      const auto all = static_cast<uint32_t>(std::min(stats.live_count + kMore, kSlotsMax));
+      constexpr uint64_t kCountSlack = 1'024;
+      const auto all = static_cast<uint32_t>(std::min(stats.live_count + kCountSlack, kSlotsMax));
       VECTRON_RETURN_IF_ERROR(Score(options_, all));
       SearchTrace::SetPlan("scan");
     } else {
@@ -122,7 +122,7 @@ class ExampleSearch {
     filtered_options.after.reset();
     filtered_options.label_less = nullptr;
     const size_t width = query_.vectors().size();
-    absl::flat_hash_map<Slot, size_t> places;
+    absl::flat_hash_map<Slot, size_t> index_of_slot;
     std::vector<Scored> found;
     std::vector<float> distances;         // `width` distances per candidate.
     std::vector<size_t> distance_counts;  // Number of distances computed per candidate.
@@ -138,15 +138,15 @@ class ExampleSearch {
       }
       for (const Hit& hit : hits) {
         if (i == 0) {
-          places.emplace(hit.slot, found.size());
+          index_of_slot.emplace(hit.slot, found.size());
           found.push_back({hit.slot, hit.label});
           distance_counts.push_back(0);
         }
-        const auto place = places.find(hit.slot);
+        const auto it = index_of_slot.find(hit.slot);
         // Skip vectors that were added or replaced since the first search.
-        if (place == places.end() || found[place->second].label != hit.label) continue;
-        distances[place->second * width + i] = hit.distance;
-        ++distance_counts[place->second];
+        if (it == index_of_slot.end() || found[it->second].label != hit.label) continue;
+        distances[it->second * width + i] = hit.distance;
+        ++distance_counts[it->second];
       }
     }
     const Metric metric = index_.options().metric;
@@ -288,7 +288,7 @@ std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) co
     for (size_t i = 0; i < weights.size(); ++i) {
       add_one(scoring_.positives[i], weights[i] / total, &probes.back());
     }
-  } else if (!GrowsWithDistance(metric)) {
+  } else if (!IsSmallerScoreBetter(metric)) {
     // A sum of inner products equals the inner product with the sum of the vectors.
     probes.emplace_back(dimension);
     add(scoring_.positives, 1, &probes.back());
@@ -401,9 +401,9 @@ StatusOr<std::vector<Scored>> ScoreAllHits(uint64_t live_count, Metric metric,
   }
   std::vector<Scored> scored;
   scored.reserve(distances.size());
-  for (const auto& [place, hit_distances] : distances) {
+  for (const auto& [key, hit_distances] : distances) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(example_count * work::kStep));
-    scored.push_back({place.first, place.second, query.Score(metric, hit_distances)});
+    scored.push_back({key.first, key.second, query.Score(metric, hit_distances)});
   }
   return scored;
 }

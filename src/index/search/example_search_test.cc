@@ -83,7 +83,7 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
     testing::PutAll(*index_, vectors_);
     testing::LinkAll(*index_);
   }
-  Examples SomeExamples(Random* random) const {
+  Examples RandomExamples(Random* random) const {
     Examples examples;
     examples.scoring.kind = std::get<1>(GetParam());
     const auto random_vector = [&] { return vectors_[random->Below(kPointCount)]; };
@@ -130,7 +130,7 @@ TEST_P(ExampleSearchTest, SmallIndexesAreScoredCompletely) {
   Fill(kScannedComponentsMax);
   Random random(2);
   for (int i = 0; i < 10; ++i) {
-    EXPECT_EQ(Recall(SomeExamples(&random), {.k = 10}, [](size_t) { return true; }), 1);
+    EXPECT_EQ(Recall(RandomExamples(&random), {.k = 10}, [](size_t) { return true; }), 1);
   }
 }
 
@@ -143,7 +143,7 @@ TEST_P(ExampleSearchTest, GraphSearchHasHighRecall) {
   Roaring even;
   for (uint32_t slot = 0; slot < kPointCount; slot += 2) even.add(slot);
   for (int i = 0; i < kQueries; ++i) {
-    const Examples examples = SomeExamples(&random);
+    const Examples examples = RandomExamples(&random);
     all += Recall(examples, {.k = 10}, [](size_t) { return true; });
     half +=
         Recall(examples, {.k = 10, .filter_slots = &even.roaring, .filter_count = kPointCount / 2},

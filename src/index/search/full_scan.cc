@@ -19,7 +19,7 @@ constexpr size_t kGatheredMax = 16'384;
 constexpr size_t kLowBitGatheredMin = 1024;
 constexpr size_t kRescoreBatch = 16;
 // Width of the confidence interval of a low-bit code, in standard deviations.
-constexpr double kScanDeviations = 3.1;
+constexpr double kScanZScoreMax = 3.1;
 
 }  // namespace
 
@@ -31,13 +31,13 @@ bool FullScan::Run(std::span<const float> query, std::vector<Hit>* hits) {
   const bool lossless = scorer.LosslessFor(true) && FitsInBytes(query.data(), query.size());
   accuracy_ = lossless ? CodeAccuracy::kLossless : CodeAccuracy::kBounded;
   if (scorer.low_bit())
-    accuracy_ = options_.rescore ? CodeAccuracy::kProbable : CodeAccuracy::kEstimated;
+    accuracy_ = options_.rescore ? CodeAccuracy::kProbabilistic : CodeAccuracy::kEstimated;
   for (;;) {
     if (scorer.exact()) accuracy_ = CodeAccuracy::kUnused;
     if (!Scan(query, scorer)) return false;
     if (AccuracyStillHolds(scorer)) break;
     // A concurrently added vector has a lossy or clipped code. Scan again with weaker assumptions.
-    if (accuracy_ == CodeAccuracy::kBounded) scorer = scorer.OnFloats();
+    if (accuracy_ == CodeAccuracy::kBounded) scorer = scorer.WithFloats();
     accuracy_ = CodeAccuracy::kBounded;
   }
   if (!ChargedSort(&best_, order_)) return false;
@@ -60,13 +60,13 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
   best_.clear();
   std::vector<Candidate>& candidates = scratch_.candidates;
   candidates.clear();
-  const bool is_probable = accuracy_ == CodeAccuracy::kProbable;
+  const bool is_probabilistic = accuracy_ == CodeAccuracy::kProbabilistic;
   const size_t gathered_max =
-      std::clamp(count_, is_probable ? kLowBitGatheredMin : kGatheredMin, kGatheredMax);
+      std::clamp(count_, is_probabilistic ? kLowBitGatheredMin : kGatheredMin, kGatheredMax);
   bool finished = true;
   const auto take = [&](float distance, Slot slot) {
     if (distance > code_distance_max_) return;
-    if (is_probable && !MayQualify(scorer, {distance, slot})) return;
+    if (is_probabilistic && !MayQualify(scorer, {distance, slot})) return;
     candidates.push_back({distance, slot});
     if (candidates.size() == gathered_max) finished = finished && RescoreCandidates(scorer);
   };
@@ -96,9 +96,9 @@ bool FullScan::MayQualify(const Scorer& scorer, Candidate candidate) const {
   if (best_.size() < count_) return true;
   const float worst = best_.front().distance;
   switch (accuracy_) {
-    case CodeAccuracy::kProbable:
-      return scorer.DeviationsBeyond(scratch_.query, candidate.slot, worst, candidate.distance) <=
-             kScanDeviations;
+    case CodeAccuracy::kProbabilistic:
+      return scorer.ZScore(scratch_.query, candidate.slot, worst, candidate.distance) <=
+             kScanZScoreMax;
     case CodeAccuracy::kEstimated:
       return static_cast<float>(scorer.ToMetric(candidate.distance)) <= worst;
     default:
@@ -147,7 +147,7 @@ bool FullScan::RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t
     rows[passed++] = core_.vectors.Row(batch[i].slot);
   }
   SearchTrace::AddRescored(passed);
-  core_.vectors.Fetch(rows.data(), passed);
+  core_.vectors.PrefetchRows(rows.data(), passed);
   core_.space.Distances(scratch_.exact_query, rows.data(), passed, distances.data());
   for (size_t i = 0; i < passed; ++i) Offer(distances[i], slots[i]);
   return true;

@@ -13,12 +13,12 @@ namespace vectron::index {
 struct SearchScratch {
   GraphSearchScratch graph_search;
   CandidatePool found;
-  Prepared query;        // Prepared for the graph's scorer.
-  Prepared exact_query;  // Prepared for exact distances.
+  PreparedQuery query;        // For the graph's scorer.
+  PreparedQuery exact_query;  // For exact distances.
   std::vector<Candidate> candidates;
   std::vector<const std::byte*> rows;
   std::vector<float> distances;
-  std::vector<float> multiple;  // Scaled copy of a tiny query; see DotProductScale.
+  std::vector<float> scaled_query;  // Scaled copy of a tiny query; see DotProductScale.
 };
 
 // An exact, exhaustive search over all vectors that pass a filter. If codes exist, it scans them
@@ -45,7 +45,7 @@ class FullScan {
  private:
   // How code distances are interpreted: as exact, as strict bounds, as probabilistic bounds, as
   // final estimates, or not used at all.
-  enum class CodeAccuracy { kLossless, kBounded, kProbable, kEstimated, kUnused };
+  enum class CodeAccuracy { kLossless, kBounded, kProbabilistic, kEstimated, kUnused };
 
   bool Scan(std::span<const float> query, const Scorer& scorer);
   // Returns whether accuracy_ is still valid, given any vectors added during the scan.

@@ -122,7 +122,7 @@ TEST_P(SmallIndex, PaginatesAfterLastHit) {
     if (page.size() < options.k) break;
     const uint64_t last = page.back().label;
     options.after = {.score = ScoreOf(data.metric, page.back().distance),
-                     .is_before = [last](uint64_t label) { return last < label; }};
+                     .is_label_after = [last](uint64_t label) { return last < label; }};
   }
   EXPECT_EQ(all, Expected(*index, query, 500));
 }

@@ -9,11 +9,11 @@ namespace vectron::index {
 // callers see scores, so hits with equal scores must be ordered by label.
 class HitOrder {
  public:
-  // `options` must outlive this object. The hits' distances are scaled by `unit`.
-  HitOrder(Metric metric, const SearchOptions& options, const DotProductScale& unit)
-      : metric_(metric), options_(options), unit_(unit) {}
+  // `options` must outlive this object. The hits' distances are scaled by `scale`.
+  HitOrder(Metric metric, const SearchOptions& options, const DotProductScale& scale)
+      : metric_(metric), options_(options), scale_(scale) {}
 
-  float Score(const Hit& hit) const { return ScoreOf(metric_, unit_.ToMetric(hit.distance)); }
+  float Score(const Hit& hit) const { return ScoreOf(metric_, scale_.ToMetric(hit.distance)); }
 
   // Whether `a` comes before `b`.
   bool operator()(const Hit& a, const Hit& b) const {
@@ -31,13 +31,13 @@ class HitOrder {
     if (score != options_.after->score) {
       return IsBetterScore(metric_, options_.after->score, score);
     }
-    return options_.after->is_before && options_.after->is_before(hit.label);
+    return options_.after->is_label_after && options_.after->is_label_after(hit.label);
   }
 
  private:
   const Metric metric_;
   const SearchOptions& options_;
-  const DotProductScale unit_;
+  const DotProductScale scale_;
 };
 
 }  // namespace vectron::index

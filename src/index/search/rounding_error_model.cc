@@ -20,9 +20,9 @@ RoundingErrorModel::RoundingErrorModel(Metric metric, const Sq8Quantizer& quanti
     widest_square_ = std::max(widest_square_, square);
   }
   const bool squares_distances = metric == Metric::kL2 || metric == Metric::kCosine;
-  constexpr double kAlike = 0.9;
-  needs_samples_ = squares_distances &&
-                   square_sum_ < kAlike * widest_square_ * static_cast<double>(squares_.size());
+  constexpr double kUniformStepsRatio = 0.9;
+  needs_samples_ = squares_distances && square_sum_ < kUniformStepsRatio * widest_square_ *
+                                                          static_cast<double>(squares_.size());
 }
 
 void RoundingErrorModel::AddSample(const float* vector) {
@@ -36,7 +36,7 @@ void RoundingErrorModel::AddSample(const float* vector) {
 // The rounding error of one component has variance step^2 / 12, and the errors of the two vectors
 // add. For vectors much closer together than one step, most components share a code and a few
 // differ by one, which behaves like a coin flip.
-double RoundingErrorModel::DeviationsBeyond(double distance, double code_distance) const {
+double RoundingErrorModel::ZScore(double distance, double code_distance) const {
   if (std::isinf(code_distance)) return HUGE_VAL;
   double mean = distance;
   double variance = square_sum_ / 12;

@@ -25,7 +25,7 @@ class RoundingErrorModel {
   // Returns the number of standard deviations by which `code_distance` exceeds the mean code
   // distance of vectors at the exact `distance`. Pruning at `code_distance` loses the corresponding
   // normal tail of those vectors. Both arguments are in the units of Hit::distance.
-  double DeviationsBeyond(double distance, double code_distance) const;
+  double ZScore(double distance, double code_distance) const;
 
  private:
   const Metric metric_;

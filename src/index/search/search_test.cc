@@ -42,7 +42,7 @@ class Search : public ::testing::Test {
     return options;
   }
 
-  std::vector<Hit> AllExactly(const std::vector<float>& query) const {
+  std::vector<Hit> ExactNeighbors(const std::vector<float>& query) const {
     SearchOptions options;
     options.k = kCount;
     options.exact = true;
@@ -57,7 +57,7 @@ TEST_F(Search, RangeSearchHasHighRecall) {
   size_t expected_count = 0;
   size_t found = 0;
   for (const auto& query : queries_) {
-    const auto truth = AllExactly(query);
+    const auto truth = ExactNeighbors(query);
     for (const size_t inside : {0u, 1u, 5u, 40u, 300u}) {
       const float radius = inside == 0 ? truth[0].distance / 2 : truth[inside - 1].distance;
       SearchOptions options;
@@ -77,7 +77,7 @@ TEST_F(Search, RangeSearchHasHighRecall) {
 }
 
 TEST_F(Search, RangeSearchRespectsLimitAndFilter) {
-  const auto truth = AllExactly(queries_[0]);
+  const auto truth = ExactNeighbors(queries_[0]);
   const auto count = [&](float radius, const SearchOptions& options) {
     const auto hits = index_->SearchWithin(queries_[0], radius, options);
     EXPECT_TRUE(hits.ok());
@@ -104,7 +104,7 @@ TEST(Pages, OffsetPagesDoNotRepeatFirstPage) {
   PutAll(*index, ClusteredVectors(8000, 64, 1));
   LinkAll(*index);
   size_t found = 0;
-  size_t repeated_without = 0;
+  size_t naive_repeat_count = 0;
   const Vectors queries = ClusteredVectors(40, 64, 2);
   for (const auto& query : queries) {
     const auto find = [&](const SearchOptions& options) { return index->Search(query, options); };
@@ -114,7 +114,7 @@ TEST(Pages, OffsetPagesDoNotRepeatFirstPage) {
     const std::vector<Hit> first = *find({.k = kPage, .ef = 12});
     const std::vector<Hit> wide = *find({.k = 2 * kPage, .ef = 256});
     for (size_t i = kPage; i < wide.size(); ++i)
-      repeated_without += std::count(first.begin(), first.end(), wide[i]);
+      naive_repeat_count += std::count(first.begin(), first.end(), wide[i]);
     std::set<Slot> returned;
     for (uint32_t page = 0; page < kPages; ++page) {
       SearchOptions options{.k = kPage * (page + 1), .ef = 256};
@@ -130,7 +130,7 @@ TEST(Pages, OffsetPagesDoNotRepeatFirstPage) {
       found += returned.count(hit.slot);
     }
   }
-  EXPECT_GT(repeated_without, 0u);
+  EXPECT_GT(naive_repeat_count, 0u);
   EXPECT_GE(found * 100, queries.size() * kPage * kPages * 90);
 }
 
@@ -161,7 +161,7 @@ TEST(Pages, CursorPagesReturnEveryHitOnceInOrder) {
       if (page.size() < limit) break;
       const uint64_t last = page.back().label;
       options.after = {.score = ScoreOf(Metric::kDot, page.back().distance),
-                       .is_before = [last](uint64_t label) { return last < label; }};
+                       .is_label_after = [last](uint64_t label) { return last < label; }};
     }
     EXPECT_EQ(returned, expected) << limit;
   }
@@ -190,7 +190,7 @@ TEST(Pages, CursorPagesReturnAllIdenticalVectors) {
     }
     const uint64_t last = page.back().label;
     options.after = {.score = ScoreOf(Metric::kL2, page.back().distance),
-                     .is_before = [last](uint64_t label) { return last < label; }};
+                     .is_label_after = [last](uint64_t label) { return last < label; }};
   }
 }
 
@@ -365,7 +365,7 @@ TEST_F(Search, BatchErrorNamesInvalidQuery) {
 
 TEST_F(Search, CursorReturnsEveryVectorOnce) {
   SearchCursor cursor(*index_, queries_[0], {});
-  const auto truth = AllExactly(queries_[0]);
+  const auto truth = ExactNeighbors(queries_[0]);
   std::set<Slot> returned;
   size_t in_first_100 = 0;
   for (size_t count = 1;; count = count * 2 % 97 + 1) {

@@ -7,7 +7,7 @@ namespace vectron::index {
 namespace {
 
 constexpr uint32_t kFirstDepth = 32;
-constexpr uint32_t kSubsetDepthFactor = 4;
+constexpr uint32_t kDepthFactor = 4;
 constexpr uint32_t kDepthMax = uint32_t{1} << 31;  // Exceeds the maximum number of slots.
 
 }  // namespace
@@ -16,7 +16,7 @@ StatusOr<std::vector<Hit>> VectorIndex::SearchWithin(std::span<const float> quer
                                                      const SearchOptions& options) const {
   if (std::isnan(radius)) return InvalidArgument("the radius is not a number");
   SearchOptions wider_options = options;
-  for (uint64_t depth = kFirstDepth;; depth *= kSubsetDepthFactor) {
+  for (uint64_t depth = kFirstDepth;; depth *= kDepthFactor) {
     wider_options.k = static_cast<uint32_t>(std::min<uint64_t>({options.k, depth, kDepthMax}));
     // Keep ef well above k, so that recall is as good near the radius as near the query.
     wider_options.ef = std::max(options.ef, wider_options.k / 2 * 3);

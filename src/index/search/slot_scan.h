@@ -16,7 +16,7 @@ namespace vectron::index {
 //
 // The scan is double-buffered: it prefetches one batch while computing the distances of the other.
 template <typename Next, typename Take>
-bool ScanSlots(const Scorer& scorer, const Prepared& query, Next&& next, Take&& take) {
+bool ScanSlots(const Scorer& scorer, const PreparedQuery& query, Next&& next, Take&& take) {
   constexpr size_t kBatch = 32;
   // Maximum number of row bytes and of batches between charges.
   constexpr size_t kBytesPerCheck = size_t{2} << 20;

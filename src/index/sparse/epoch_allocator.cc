@@ -5,8 +5,8 @@
 
 namespace vectron::index {
 
-EpochAllocator::Pieces::~Pieces() {
-  for (void* const piece : pieces) ::operator delete(piece);
+EpochAllocator::Batch::~Batch() {
+  for (void* const allocation : allocations) ::operator delete(allocation);
 }
 
 void* EpochAllocator::Allocate(size_t bytes) {
@@ -17,9 +17,9 @@ void* EpochAllocator::Allocate(size_t bytes) {
 
 void EpochAllocator::Retire(void* memory, size_t bytes) {
   bytes_.fetch_sub(bytes, std::memory_order_relaxed);
-  retired_->pieces.push_back(memory);
-  if (retired_->pieces.size() >= kRetireBatch) {
-    epochs_->Retire(std::exchange(retired_, std::make_shared<Pieces>()));
+  retired_->allocations.push_back(memory);
+  if (retired_->allocations.size() >= kRetireBatch) {
+    epochs_->Retire(std::exchange(retired_, std::make_shared<Batch>()));
   }
 }
 
@@ -29,8 +29,8 @@ void EpochAllocator::Free(void* memory, size_t bytes) {
 }
 
 void EpochAllocator::Collect() {
-  if (!retired_->pieces.empty()) {
-    epochs_->Retire(std::exchange(retired_, std::make_shared<Pieces>()));
+  if (!retired_->allocations.empty()) {
+    epochs_->Retire(std::exchange(retired_, std::make_shared<Batch>()));
   }
   epochs_->Collect();
 }

@@ -36,13 +36,13 @@ class EpochAllocator {
  private:
   // Allocations are retired in batches, because tracking each one would cost more than freeing it.
   static constexpr size_t kRetireBatch = 64;
-  struct Pieces {
-    ~Pieces();
-    std::vector<void*> pieces;
+  struct Batch {
+    ~Batch();
+    std::vector<void*> allocations;
   };
 
   EpochManager* const epochs_;
-  std::shared_ptr<Pieces> retired_ = std::make_shared<Pieces>();
+  std::shared_ptr<Batch> retired_ = std::make_shared<Batch>();
   std::atomic<uint64_t> bytes_{0};
 };
 

@@ -31,23 +31,23 @@ class PostingCursor {
   void Seek(Slot slot) {
     from_ = slot;
     if (block_count_ == 0) return;
-    const uint32_t before = number_;
-    number_ = list_->Find(slot, number_, block_count_);
-    if (number_ != before) Leave();
+    const uint32_t before = block_index_;
+    block_index_ = list_->Find(slot, block_index_, block_count_);
+    if (block_index_ != before) ResetBlock();
   }
 
   BlockBounds BoundsUpTo(uint64_t end) const {
     BlockBounds bounds;
-    for (uint32_t i = number_; i < block_count_; ++i) {
-      const BlockInfo& place = list_->place(i);
-      if (i > number_ && place.first >= end) {
-        bounds.until = place.first;
+    for (uint32_t i = block_index_; i < block_count_; ++i) {
+      const BlockInfo& info = list_->block_info(i);
+      if (i > block_index_ && info.first >= end) {
+        bounds.until = info.first;
         break;
       }
-      const float block_min = place.weight_min.load(std::memory_order_relaxed);
-      const float block_max = place.weight_max.load(std::memory_order_relaxed);
-      bounds.weight_min = i == number_ ? block_min : std::min(bounds.weight_min, block_min);
-      bounds.weight_max = i == number_ ? block_max : std::max(bounds.weight_max, block_max);
+      const float block_min = info.weight_min.load(std::memory_order_relaxed);
+      const float block_max = info.weight_max.load(std::memory_order_relaxed);
+      bounds.weight_min = i == block_index_ ? block_min : std::min(bounds.weight_min, block_min);
+      bounds.weight_max = i == block_index_ ? block_max : std::max(bounds.weight_max, block_max);
       ++bounds.block_count;
     }
     return bounds;
@@ -57,18 +57,18 @@ class PostingCursor {
   // next posting.
   template <typename Visit>
   uint64_t VisitUpTo(uint64_t end, Visit&& visit) {
-    while (number_ < block_count_) {
-      Enter();
+    while (block_index_ < block_count_) {
+      LoadBlock();
       for (; position_ < postings_.size(); ++position_) {
         const Posting& posting = postings_[position_];
         if (posting.slot >= end) return posting.slot;
         visit(posting);
       }
-      if (number_ + 1 == block_count_) break;
-      const Slot next = list_->place(number_ + 1).first;
+      if (block_index_ + 1 == block_count_) break;
+      const Slot next = list_->block_info(block_index_ + 1).first;
       if (next >= end) return next;
-      ++number_;
-      Leave();
+      ++block_index_;
+      ResetBlock();
     }
     return kEnd;
   }
@@ -77,20 +77,20 @@ class PostingCursor {
   const Posting* Find(Slot slot) {
     if (block_count_ == 0) return nullptr;
     Seek(slot);
-    Enter();
+    LoadBlock();
     const bool exists = position_ < postings_.size() && postings_[position_].slot == slot;
     return exists ? &postings_[position_] : nullptr;
   }
 
  private:
-  void Leave() {
+  void ResetBlock() {
     postings_ = {};
     position_ = 0;
   }
   // Loads the current block and skips the postings before from_.
-  void Enter() {
+  void LoadBlock() {
     if (postings_.empty()) {
-      postings_ = list_->place(number_).block.load(std::memory_order_acquire)->postings();
+      postings_ = list_->block_info(block_index_).block.load(std::memory_order_acquire)->postings();
     }
     if (position_ == postings_.size() || postings_[position_].slot >= from_) return;
     const auto rest = postings_.begin() + static_cast<ptrdiff_t>(position_);
@@ -102,7 +102,7 @@ class PostingCursor {
 
   const PostingList* list_;
   uint32_t block_count_;
-  uint32_t number_ = 0;  // Index of the current block.
+  uint32_t block_index_ = 0;  // Index of the current block.
   Slot from_ = 0;
   std::span<const Posting> postings_;  // Postings of the current block, once loaded.
   size_t position_ = 0;

@@ -41,7 +41,7 @@ bool PostingBlock::Append(const Posting& posting) {
   return true;
 }
 
-void BlockInfo::Hold(PostingBlock* new_block) {
+void BlockInfo::SetBlock(PostingBlock* new_block) {
   float min_weight = 0;
   float max_weight = 0;
   const std::span<const Posting> postings = new_block->postings();
@@ -72,23 +72,23 @@ void PostingList::Retire(PostingList* list, EpochAllocator* memory) {
   memory->Retire(list, BytesFor(list->capacity_));
 }
 
-PostingList* PostingList::None() {
+PostingList* PostingList::Empty() {
   static PostingList none(0);
   return &none;
 }
 
 uint32_t PostingList::Find(Slot slot, uint32_t from, uint32_t end) const {
-  const BlockInfo* const places = start();
+  const BlockInfo* const infos = start();
   // Use galloping search, because the target is usually close.
   uint32_t step = 1;
-  while (from + step < end && places[from + step].first <= slot) {
+  while (from + step < end && infos[from + step].first <= slot) {
     from += step;
     step *= 2;
   }
   end = std::min(end, from + step);
   while (end - from > 1) {
     const uint32_t middle = from + (end - from) / 2;
-    (places[middle].first <= slot ? from : end) = middle;
+    (infos[middle].first <= slot ? from : end) = middle;
   }
   return from;
 }
@@ -97,7 +97,7 @@ const Posting* PostingList::FindPosting(Slot slot) const {
   const uint32_t count = block_count();
   if (count == 0) return nullptr;
   const std::span<const Posting> postings =
-      place(Find(slot, 0, count)).block.load(std::memory_order_acquire)->postings();
+      block_info(Find(slot, 0, count)).block.load(std::memory_order_acquire)->postings();
   const auto found = std::lower_bound(postings.begin(), postings.end(), slot, IsBefore);
   return found != postings.end() && found->slot == slot ? &*found : nullptr;
 }
@@ -105,28 +105,28 @@ const Posting* PostingList::FindPosting(Slot slot) const {
 void PostingList::Append(Slot first, PostingBlock* block) {
   const uint32_t count = block_count_.load(std::memory_order_relaxed);
   VECTRON_CHECK(count < capacity_);
-  (new (start() + count) BlockInfo(count == 0 ? 0 : first))->Hold(block);
+  (new (start() + count) BlockInfo(count == 0 ? 0 : first))->SetBlock(block);
   block_count_.store(count + 1, std::memory_order_release);
 }
 
-void PostingWriter::Add(Place* place, const Posting& posting) {
-  PostingList* const list = place->load(std::memory_order_relaxed);
+void PostingWriter::Add(ListPtr* list_ptr, const Posting& posting) {
+  PostingList* const list = list_ptr->load(std::memory_order_relaxed);
   const uint32_t block_count = list->block_count();
-  if (block_count == 0) return AppendBlock(place, posting);
-  const uint32_t number = list->Find(posting.slot, 0, block_count);
-  BlockInfo& info = list->start()[number];
+  if (block_count == 0) return AppendBlock(list_ptr, posting);
+  const uint32_t block_index = list->Find(posting.slot, 0, block_count);
+  BlockInfo& info = list->start()[block_index];
   PostingBlock* const block = info.block.load(std::memory_order_relaxed);
   const std::span<const Posting> postings = block->postings();
   const bool is_append = postings.empty() || postings.back().slot < posting.slot;
   if (postings.size() == PostingBlock::kPostingsMax) {
-    return is_append && number + 1 == block_count ? AppendBlock(place, posting)
-                                                  : Split(place, number, posting);
+    return is_append && block_index + 1 == block_count ? AppendBlock(list_ptr, posting)
+                                                       : Split(list_ptr, block_index, posting);
   }
   ++list->posting_count_;
   info.Widen(posting.weight);
   if (is_append && block->Append(posting)) return;
   // Reserve extra capacity only at the end of the list, where appends are likely.
-  const bool grows = is_append && number + 1 == block_count;
+  const bool grows = is_append && block_index + 1 == block_count;
   const size_t count = postings.size() + 1;
   const size_t capacity =
       grows ? std::min<size_t>(GrownCapacity(count), PostingBlock::kPostingsMax) : count;
@@ -139,14 +139,14 @@ void PostingWriter::Add(Place* place, const Posting& posting) {
   PostingBlock::Retire(block, memory_);
 }
 
-void PostingWriter::AppendBlock(Place* place, const Posting& posting) {
-  PostingList* list = place->load(std::memory_order_relaxed);
+void PostingWriter::AppendBlock(ListPtr* list_ptr, const Posting& posting) {
+  PostingList* list = list_ptr->load(std::memory_order_relaxed);
   const uint32_t count = list->block_count();
   if (count == list->capacity_) {
     PostingList* const larger = PostingList::Create(GrownCapacity(count + size_t{1}), memory_);
     CopyBlockInfos(*list, 0, count, larger);
     larger->posting_count_ = list->posting_count_;
-    place->store(larger, std::memory_order_release);
+    list_ptr->store(larger, std::memory_order_release);
     if (count > 0) PostingList::Retire(list, memory_);
     list = larger;
   }
@@ -157,9 +157,9 @@ void PostingWriter::AppendBlock(Place* place, const Posting& posting) {
   list->Append(posting.slot, PostingBlock::Create({&posting, 1}, capacity, memory_));
 }
 
-void PostingWriter::Split(Place* place, uint32_t number, const Posting& posting) {
-  PostingList* const list = place->load(std::memory_order_relaxed);
-  PostingBlock* const block = list->place(number).block.load(std::memory_order_relaxed);
+void PostingWriter::Split(ListPtr* list_ptr, uint32_t block_index, const Posting& posting) {
+  PostingList* const list = list_ptr->load(std::memory_order_relaxed);
+  PostingBlock* const block = list->block_info(block_index).block.load(std::memory_order_relaxed);
   const std::span<const Posting> postings = block->postings();
   std::array<Posting, PostingBlock::kPostingsMax + 1> all;
   const auto at = std::lower_bound(postings.begin(), postings.end(), posting.slot, IsBefore);
@@ -172,12 +172,13 @@ void PostingWriter::Split(Place* place, uint32_t number, const Posting& posting)
 
   const uint32_t count = list->block_count();
   PostingList* const larger = PostingList::Create(GrownCapacity(count + size_t{1}), memory_);
-  CopyBlockInfos(*list, 0, number, larger);
-  larger->Append(list->place(number).first, PostingBlock::Create(low, low.size(), memory_));
+  CopyBlockInfos(*list, 0, block_index, larger);
+  larger->Append(list->block_info(block_index).first,
+                 PostingBlock::Create(low, low.size(), memory_));
   larger->Append(high.front().slot, PostingBlock::Create(high, high.size(), memory_));
-  CopyBlockInfos(*list, number + 1, count, larger);
+  CopyBlockInfos(*list, block_index + 1, count, larger);
   larger->posting_count_ = list->posting_count_ + 1;
-  place->store(larger, std::memory_order_release);
+  list_ptr->store(larger, std::memory_order_release);
   PostingBlock::Retire(block, memory_);
   PostingList::Retire(list, memory_);
 }
@@ -186,7 +187,7 @@ void PostingWriter::CopyBlockInfos(const PostingList& from, uint32_t first, uint
                                    PostingList* to) {
   uint32_t count = to->block_count_.load(std::memory_order_relaxed);
   for (uint32_t i = first; i < end; ++i) {
-    const BlockInfo& old = from.place(i);
+    const BlockInfo& old = from.block_info(i);
     auto* const copy = new (to->start() + count++) BlockInfo(old.first);
     copy->weight_min.store(old.weight_min.load(std::memory_order_relaxed),
                            std::memory_order_relaxed);
@@ -197,16 +198,16 @@ void PostingWriter::CopyBlockInfos(const PostingList& from, uint32_t first, uint
   to->block_count_.store(count, std::memory_order_relaxed);
 }
 
-void PostingWriter::Remove(Place* place, std::span<const Slot> slots) {
-  PostingList* const list = place->load(std::memory_order_relaxed);
+void PostingWriter::Remove(ListPtr* list_ptr, std::span<const Slot> slots) {
+  PostingList* const list = list_ptr->load(std::memory_order_relaxed);
   const uint32_t block_count = list->block_count();
   VECTRON_CHECK(slots.size() <= list->posting_count_);
-  if (slots.size() == list->posting_count_) return RemoveAll(place);
+  if (slots.size() == list->posting_count_) return RemoveAll(list_ptr);
   list->posting_count_ -= slots.size();
   std::vector<Posting> remaining;
-  for (uint32_t number = 0; !slots.empty();) {
-    number = list->Find(slots.front(), number, block_count);
-    BlockInfo& info = list->start()[number];
+  for (uint32_t block_index = 0; !slots.empty();) {
+    block_index = list->Find(slots.front(), block_index, block_count);
+    BlockInfo& info = list->start()[block_index];
     PostingBlock* const block = info.block.load(std::memory_order_relaxed);
     remaining.clear();
     const size_t left = slots.size();
@@ -218,25 +219,25 @@ void PostingWriter::Remove(Place* place, std::span<const Slot> slots) {
       }
     }
     VECTRON_CHECK(slots.size() < left);
-    info.Hold(PostingBlock::Create(remaining, remaining.size(), memory_));
+    info.SetBlock(PostingBlock::Create(remaining, remaining.size(), memory_));
     PostingBlock::Retire(block, memory_);
   }
-  if (block_count > 1 && list->posting_count_ < block_count * kPostingsMeanMin) Compact(place);
+  if (block_count > 1 && list->posting_count_ < block_count * kPostingsMeanMin) Compact(list_ptr);
 }
 
-void PostingWriter::RemoveAll(Place* place) {
-  PostingList* const list = place->load(std::memory_order_relaxed);
-  if (list == PostingList::None()) return;
-  place->store(PostingList::None(), std::memory_order_release);
+void PostingWriter::RemoveAll(ListPtr* list_ptr) {
+  PostingList* const list = list_ptr->load(std::memory_order_relaxed);
+  if (list == PostingList::Empty()) return;
+  list_ptr->store(PostingList::Empty(), std::memory_order_release);
   for (uint32_t i = 0; i < list->block_count(); ++i) {
-    PostingBlock::Retire(list->place(i).block.load(std::memory_order_relaxed), memory_);
+    PostingBlock::Retire(list->block_info(i).block.load(std::memory_order_relaxed), memory_);
   }
   PostingList::Retire(list, memory_);
 }
 
-void PostingWriter::Compact(Place* place) {
+void PostingWriter::Compact(ListPtr* list_ptr) {
   constexpr size_t kFull = PostingBlock::kPostingsMax;
-  PostingList* const list = place->load(std::memory_order_relaxed);
+  PostingList* const list = list_ptr->load(std::memory_order_relaxed);
   PostingList* const compacted =
       PostingList::Create((list->posting_count_ + kFull - 1) / kFull, memory_);
   compacted->posting_count_ = list->posting_count_;
@@ -249,14 +250,14 @@ void PostingWriter::Compact(Place* place) {
                            pending_postings.begin() + static_cast<ptrdiff_t>(count));
   };
   for (uint32_t i = 0; i < list->block_count(); ++i) {
-    PostingBlock* const block = list->place(i).block.load(std::memory_order_relaxed);
+    PostingBlock* const block = list->block_info(i).block.load(std::memory_order_relaxed);
     const std::span<const Posting> postings = block->postings();
     pending_postings.insert(pending_postings.end(), postings.begin(), postings.end());
     if (pending_postings.size() >= kFull) flush_block(kFull);
     PostingBlock::Retire(block, memory_);
   }
   if (!pending_postings.empty()) flush_block(pending_postings.size());
-  place->store(compacted, std::memory_order_release);
+  list_ptr->store(compacted, std::memory_order_release);
   PostingList::Retire(list, memory_);
 }
 

@@ -57,8 +57,8 @@ class PostingBlock {
 struct BlockInfo {
   explicit BlockInfo(Slot first_slot) : first(first_slot) {}
 
-  // Writer only.
-  void Hold(PostingBlock* new_block);
+  // Writer only. SetBlock recomputes the bounds, and Widen extends them to cover `weight`.
+  void SetBlock(PostingBlock* new_block);
   void Widen(float weight);
 
   std::atomic<PostingBlock*> block{nullptr};
@@ -74,10 +74,10 @@ class PostingList {
   static PostingList* Create(size_t capacity, EpochAllocator* memory);
   static void Retire(PostingList* list, EpochAllocator* memory);
   // Returns the shared empty list, which must not be modified or retired.
-  static PostingList* None();
+  static PostingList* Empty();
 
   uint32_t block_count() const { return block_count_.load(std::memory_order_acquire); }
-  const BlockInfo& place(uint32_t i) const { return start()[i]; }
+  const BlockInfo& block_info(uint32_t i) const { return start()[i]; }
   // Returns the index of the last block in [from, end) that may contain `slot`.
   uint32_t Find(Slot slot, uint32_t from, uint32_t end) const;
   // Returns the posting of `slot`, or null if there is none.
@@ -106,25 +106,25 @@ class PostingList {
 // thread-safe.
 class PostingWriter {
  public:
-  using Place = std::atomic<PostingList*>;
+  using ListPtr = std::atomic<PostingList*>;
 
   explicit PostingWriter(EpochAllocator* memory) : memory_(memory) {}
 
   // The list must not already have a posting for the slot.
-  void Add(Place* place, const Posting& posting);
+  void Add(ListPtr* list_ptr, const Posting& posting);
   // Removes the postings of `slots`, which must be ascending, present, and no longer needed by any
   // reader.
-  void Remove(Place* place, std::span<const Slot> slots);
-  // Replaces the list with None().
-  void RemoveAll(Place* place);
+  void Remove(ListPtr* list_ptr, std::span<const Slot> slots);
+  // Replaces the list with Empty().
+  void RemoveAll(ListPtr* list_ptr);
 
  private:
-  void AppendBlock(Place* place, const Posting& posting);
-  void Split(Place* place, uint32_t number, const Posting& posting);
+  void AppendBlock(ListPtr* list_ptr, const Posting& posting);
+  void Split(ListPtr* list_ptr, uint32_t block_index, const Posting& posting);
   // Appends the block entries [first, end) of `from` to `to`.
   void CopyBlockInfos(const PostingList& from, uint32_t first, uint32_t end, PostingList* to);
   // Repacks the postings into full blocks.
-  void Compact(Place* place);
+  void Compact(ListPtr* list_ptr);
 
   EpochAllocator* const memory_;
 };

@@ -14,19 +14,19 @@ namespace {
 class PostingListTest : public ::testing::Test {
  protected:
   ~PostingListTest() override {
-    writer_.RemoveAll(&place_);
+    writer_.RemoveAll(&list_ptr_);
     EXPECT_EQ(memory_.bytes(), 0);
   }
 
   void Add(Slot slot, float weight) {
-    writer_.Add(&place_, {slot, weight});
+    writer_.Add(&list_ptr_, {slot, weight});
     expected_[slot] = weight;
   }
   void Remove(const std::vector<Slot>& slots) {
-    writer_.Remove(&place_, slots);
+    writer_.Remove(&list_ptr_, slots);
     for (const Slot slot : slots) expected_.erase(slot);
   }
-  const PostingList& list() const { return *place_.load(); }
+  const PostingList& list() const { return *list_ptr_.load(); }
 
   // Checks that the list has exactly the expected postings, in order, and that all block bounds
   // hold.
@@ -41,11 +41,11 @@ class PostingListTest : public ::testing::Test {
               PostingCursor::kEnd);
     EXPECT_EQ(found, expected_);
     for (uint32_t i = 0; i < list().block_count(); ++i) {
-      const BlockInfo& place = list().place(i);
-      for (const Posting& posting : place.block.load()->postings()) {
-        EXPECT_LE(place.first, posting.slot);
-        EXPECT_LE(place.weight_min.load(), posting.weight);
-        EXPECT_GE(place.weight_max.load(), posting.weight);
+      const BlockInfo& info = list().block_info(i);
+      for (const Posting& posting : info.block.load()->postings()) {
+        EXPECT_LE(info.first, posting.slot);
+        EXPECT_LE(info.weight_min.load(), posting.weight);
+        EXPECT_GE(info.weight_max.load(), posting.weight);
       }
     }
   }
@@ -53,7 +53,7 @@ class PostingListTest : public ::testing::Test {
   EpochManager epochs_;
   EpochAllocator memory_{&epochs_};
   PostingWriter writer_{&memory_};
-  PostingWriter::Place place_{PostingList::None()};
+  PostingWriter::ListPtr list_ptr_{PostingList::Empty()};
   std::map<Slot, float> expected_;
 };
 
@@ -61,9 +61,9 @@ TEST_F(PostingListTest, MatchesModelUnderRandomAddsAndRemoves) {
   Random random(1);
   for (int round = 0; round < 6; ++round) {
     // Alternate between growing the list and shrinking it to almost nothing.
-    const uint64_t added_of_10 = round % 2 == 0 ? 8 : 1;
+    const uint64_t adds_per_10 = round % 2 == 0 ? 8 : 1;
     for (int i = 0; i < 4000; ++i) {
-      if (random.Below(10) < added_of_10) {
+      if (random.Below(10) < adds_per_10) {
         const auto slot = static_cast<Slot>(random.Below(20'000));
         if (!expected_.contains(slot)) Add(slot, static_cast<float>(random.Uniform() - 0.5));
         continue;
@@ -117,7 +117,7 @@ TEST_F(PostingListTest, ReaderSeesOriginalPostingsDuringUpdates) {
 }
 
 TEST(PostingCursorTest, EmptyListHasNoPostings) {
-  PostingCursor cursor(PostingList::None());
+  PostingCursor cursor(PostingList::Empty());
   EXPECT_EQ(cursor.Find(7), nullptr);
   EXPECT_EQ(cursor.BoundsUpTo(4096).block_count, 0);
   EXPECT_EQ(cursor.VisitUpTo(PostingCursor::kEnd, [](const Posting&) { FAIL(); }),

@@ -172,7 +172,7 @@ class BlockReader {
     if (fd_ < 0 || fstat(fd_, &stat) != 0) {
       return Internal(fmt::format("cannot open checkpoint {}: {}", path_, std::strerror(errno)));
     }
-    left_bytes_ = size_bytes_ = static_cast<uint64_t>(stat.st_size);
+    remaining_bytes_ = size_bytes_ = static_cast<uint64_t>(stat.st_size);
     VECTRON_RETURN_IF_ERROR(Read(header, sizeof(*header)));
     if (std::memcmp(header->magic, kMagic, sizeof(kMagic)) != 0) {
       return CorruptionError("bad magic number, not a sparse index checkpoint");
@@ -193,7 +193,7 @@ class BlockReader {
       return CorruptionError("block header checksum mismatch");
     }
     // Validate the size before allocating memory for the payload.
-    if (header.payload_bytes > left_bytes_)
+    if (header.payload_bytes > remaining_bytes_)
       return CorruptionError("unexpected end of file in a block");
     payload->resize(header.payload_bytes);
     VECTRON_RETURN_IF_ERROR(Read(payload->data(), payload->size()));
@@ -205,16 +205,16 @@ class BlockReader {
   }
 
   uint64_t size_bytes() const { return size_bytes_; }
-  uint64_t left_bytes() const { return left_bytes_; }
+  uint64_t remaining_bytes() const { return remaining_bytes_; }
 
   Status CorruptionError(std::string_view what) const {
-    return Corruption(
-        fmt::format("checkpoint {}, before byte {}: {}", path_, size_bytes_ - left_bytes_, what));
+    return Corruption(fmt::format("checkpoint {}, before byte {}: {}", path_,
+                                  size_bytes_ - remaining_bytes_, what));
   }
 
  private:
   Status Read(void* data, size_t bytes) {
-    if (bytes > left_bytes_) return CorruptionError("unexpected end of file");
+    if (bytes > remaining_bytes_) return CorruptionError("unexpected end of file");
     auto* at = static_cast<std::byte*>(data);
     while (bytes > 0) {
       const ssize_t count = read(fd_, at, bytes);
@@ -225,7 +225,7 @@ class BlockReader {
       if (count == 0) return CorruptionError("unexpected end of file");
       at += count;
       bytes -= static_cast<size_t>(count);
-      left_bytes_ -= static_cast<uint64_t>(count);
+      remaining_bytes_ -= static_cast<uint64_t>(count);
     }
     return OkStatus();
   }
@@ -233,7 +233,7 @@ class BlockReader {
   const std::string path_;
   int fd_ = -1;
   uint64_t size_bytes_ = 0;
-  uint64_t left_bytes_ = 0;
+  uint64_t remaining_bytes_ = 0;
 };
 
 // Loads the contents of the blocks into an empty index.
@@ -366,7 +366,7 @@ class Restorer {
 
   Status CheckEnd(std::span<const std::byte> payload) {
     EndEntry end{};
-    if (payload.size() != sizeof(end) || file_.left_bytes() > 0) {
+    if (payload.size() != sizeof(end) || file_.remaining_bytes() > 0) {
       return file_.CorruptionError("malformed end block or trailing data");
     }
     std::memcpy(&end, payload.data(), sizeof(end));

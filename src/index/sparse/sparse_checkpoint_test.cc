@@ -25,10 +25,10 @@ void Fill(size_t count, Random* random, SparseIndex* index, SparseModel* model) 
     model->Put(index->Put(vector, i).value(), vector, i);
   }
 }
-void DeleteSome(size_t one_of, SparseIndex* index, SparseModel* model) {
+void DeleteSome(size_t step, SparseIndex* index, SparseModel* model) {
   std::vector<Slot> slots;
   for (const auto& [slot, entry] : model->entries()) slots.push_back(slot);
-  for (size_t i = 0; i < slots.size(); i += one_of) {
+  for (size_t i = 0; i < slots.size(); i += step) {
     index->Delete(slots[i]);
     model->Delete(slots[i]);
   }

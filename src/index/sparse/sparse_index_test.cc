@@ -35,10 +35,10 @@ struct Pair {
     slots.push_back(*slot);
   }
   void DeleteAny(Random* random) {
-    const size_t place = random->Below(slots.size());
-    index.Delete(slots[place]);
-    model.Delete(slots[place]);
-    slots[place] = slots.back();
+    const size_t position = random->Below(slots.size());
+    index.Delete(slots[position]);
+    model.Delete(slots[position]);
+    slots[position] = slots.back();
     slots.pop_back();
   }
   void Fill(size_t count, const SparseShape& shape, Random* random) {
@@ -86,10 +86,10 @@ TEST_P(SparseSearch, RespectsFiltersAtEverySelectivity) {
   Random random(2);
   Pair pair;
   pair.Fill(10'000, GetParam().shape, &random);
-  for (const uint64_t one_of : {1, 2, 30, 1000}) {
+  for (const uint64_t one_in : {1, 2, 30, 1000}) {
     roaring_bitmap_t* const slots = roaring_bitmap_create();
     for (Slot slot = 0; slot < 12'000; ++slot) {
-      if (random.Below(one_of) == 0) roaring_bitmap_add(slots, slot);
+      if (random.Below(one_in) == 0) roaring_bitmap_add(slots, slot);
     }
     for (int i = 0; i < 10; ++i) {
       SearchOptions options;
@@ -119,7 +119,7 @@ TEST_P(SparseSearch, PagesContainEachHitOnce) {
     paged.insert(paged.end(), hits->begin(), hits->end());
     const Hit last = hits->back();
     options.after = {.score = -last.distance,
-                     .is_before = [last](uint64_t label) { return last.label < label; }};
+                     .is_label_after = [last](uint64_t label) { return last.label < label; }};
   }
   EXPECT_EQ(paged, all);
 }
@@ -243,14 +243,14 @@ TEST(SparseIndexTest, SearchRespectsCancellationAndDeadline) {
   pair.Fill(100, {}, &random);
   const SparseVector query = {{0, 1}, {2, 1}};
   const std::atomic<bool> cancelled{true};
-  Budget abandoned({.cancelled = &cancelled});
+  Budget cancelled_budget({.cancelled = &cancelled});
   Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
   const auto search_with = [&](Budget* budget) {
     const BudgetScope scope(budget);
     EXPECT_FALSE(CheckBudget().ok());
     return ReasonOf(pair.index.Search(query, {}).status());
   };
-  EXPECT_EQ(search_with(&abandoned), Reason::kCancelled);
+  EXPECT_EQ(search_with(&cancelled_budget), Reason::kCancelled);
   EXPECT_EQ(search_with(&expired), Reason::kDeadlineExceeded);
 }
 

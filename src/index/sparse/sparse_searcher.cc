@@ -82,7 +82,7 @@ uint64_t SparseSearcher::SearchWindow(uint64_t first) {
     next = non_essential_count == 0 ? reached : std::min(reached, until);
   }
   SearchTrace::AddCompared(candidates_.size());
-  Complete(non_essential_count);
+  AddNonEssential(non_essential_count);
   for (const Candidate& candidate : candidates_) {
     if (candidate.has_term && !CanPrune(candidate.sum)) Offer(candidate);
   }
@@ -164,7 +164,7 @@ uint64_t SparseSearcher::Accumulate(uint64_t first, size_t from) {
   return next;
 }
 
-void SparseSearcher::Complete(size_t count) {
+void SparseSearcher::AddNonEssential(size_t count) {
   double rest = 0;
   for (size_t i = 0; i < count; ++i) rest += terms_[i].max_score;
   // Process the terms with the highest bounds first, to prune candidates early.

@@ -62,7 +62,7 @@ class SparseSearcher {
   uint64_t Accumulate(uint64_t first, size_t from);
   // Adds the contributions of terms [0, count) to the candidates and drops those that cannot be
   // hits.
-  void Complete(size_t count);
+  void AddNonEssential(size_t count);
 
   // Returns true if a vector whose score is at most `max_score` cannot be a hit.
   bool CanPrune(double max_score) const { return max_score < threshold_; }

@@ -37,7 +37,7 @@ SparseVector VersionOf(uint64_t point, uint64_t version, Random* random) {
 uint64_t LabelFor(uint64_t point, uint64_t version) { return point * 1000 + version % 1000 + 1; }
 uint64_t PointOf(uint64_t label) { return (label - 1) / 1000; }
 
-TEST(SparseStress, AReplacedVectorIsNeverMissed) {
+TEST(SparseStress, ReplacedVectorIsNeverMissed) {
   SparseIndex index(SparseIndexOptions{});
   Random random(1);
   std::vector<Slot> slots(kPoints);

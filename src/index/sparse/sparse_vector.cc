@@ -44,8 +44,8 @@ Status ValidateSparse(SparseView vector, const char* what) {
 }
 
 float SparseScore(double sum) {
-  constexpr double kMost = std::numeric_limits<float>::max();
-  return static_cast<float>(std::clamp(sum, -kMost, kMost));
+  constexpr double kLargest = std::numeric_limits<float>::max();
+  return static_cast<float>(std::clamp(sum, -kLargest, kLargest));
 }
 
 std::optional<float> SparseProduct(SparseView a, SparseView b) {

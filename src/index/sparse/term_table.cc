@@ -50,7 +50,7 @@ const TermTable::Entry* TermTable::FindIn(const Table& table, uint32_t term) {
 
 const PostingList* TermTable::PostingsOf(uint32_t term) const {
   const Entry* const entry = Find(term);
-  return entry != nullptr ? entry->postings.load(std::memory_order_acquire) : PostingList::None();
+  return entry != nullptr ? entry->postings.load(std::memory_order_acquire) : PostingList::Empty();
 }
 
 TermTable::Entry* TermTable::FindOrAdd(uint32_t term) {
@@ -64,7 +64,7 @@ TermTable::Entry* TermTable::FindOrAdd(uint32_t term) {
   }
   ++used_count_;
   entry->term = term;
-  entry->postings.store(PostingList::None(), std::memory_order_release);
+  entry->postings.store(PostingList::Empty(), std::memory_order_release);
   return entry;
 }
 

@@ -34,7 +34,7 @@ class TermTable {
   const Entry* Find(uint32_t term) const {
     return FindIn(*table_.load(std::memory_order_acquire), term);
   }
-  // Returns the postings of `term`, or PostingList::None().
+  // Returns the postings of `term`, or PostingList::Empty().
   const PostingList* PostingsOf(uint32_t term) const;
 
   // Writer only. The entry is valid until the next call.
@@ -48,7 +48,7 @@ class TermTable {
     for (uint64_t i = 0; i <= table.mask; ++i) {
       const Entry& entry = table.entries()[i];
       const PostingList* const postings = entry.postings.load(std::memory_order_acquire);
-      if (postings != nullptr && postings != PostingList::None()) visit(entry);
+      if (postings != nullptr && postings != PostingList::Empty()) visit(entry);
     }
   }
 

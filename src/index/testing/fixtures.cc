@@ -52,7 +52,7 @@ Vectors ByteVectors(size_t count, size_t dimension, uint64_t seed) {
 
 std::string DataPath(const std::string& name) {
   const char* data_dir = std::getenv("VECTRON_DATA");
-  // Without the variable, the error for the missing file names it.
+  // If the variable is unset, put its name in the path so that it appears in the error.
   return std::string(data_dir != nullptr ? data_dir : "$VECTRON_DATA") + "/" + name;
 }
 
@@ -114,10 +114,10 @@ size_t CountUnreachable(const VectorIndex& index) {
     for (const Slot to : out_edges[slot]) in_edges[to].push_back(slot);
   }
   if (linked == 0) return 0;
-  size_t reached_least = linked;
+  size_t reached_min = linked;
   for (const auto* links : {&out_edges, &in_edges}) {
     std::vector<bool> seen(slots);
-    std::vector<Slot> reached = {core.graph.entry().slot};
+    std::vector<Slot> reached = {core.graph.entry_point().slot};
     seen[reached[0]] = true;
     for (size_t i = 0; i < reached.size(); ++i) {
       for (const Slot to : (*links)[reached[i]]) {
@@ -125,9 +125,9 @@ size_t CountUnreachable(const VectorIndex& index) {
         seen[to] = true;
       }
     }
-    reached_least = std::min(reached_least, reached.size());
+    reached_min = std::min(reached_min, reached.size());
   }
-  return linked - reached_least;
+  return linked - reached_min;
 }
 
 std::vector<Hit> SearchOrDie(const VectorIndex& index, const std::vector<float>& query,

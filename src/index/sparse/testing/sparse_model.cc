@@ -14,8 +14,8 @@ SparseVector RandomSparse(const SparseShape& shape, Random* random) {
   std::map<uint32_t, float> weights;
   const size_t count = random->Below(shape.terms_max + 1);
   for (size_t i = 0; i < count; ++i) {
-    const double place = random->Uniform() * random->Uniform() * random->Uniform();
-    const auto term = static_cast<uint32_t>(place * shape.vocabulary);
+    const double rank = random->Uniform() * random->Uniform() * random->Uniform();
+    const auto term = static_cast<uint32_t>(rank * shape.vocabulary);
     float weight = shape.integer_weights
                        ? static_cast<float>(random->Below(3))
                        : static_cast<float>(random->Uniform() * random->Uniform() * 5);
