@@ -82,7 +82,7 @@ void PeerChannel::ProbeRelays(const Route& route) {
 void PeerChannel::Probe(const Channel& relay, StoreId store) {
   Callback<std::string> done = [self = shared_from_this(), relay](const auto& response) {
     // The node may simply have a new IP address that is not in DNS yet.
-    if (response.ok()) self->channels_.identity().ReadIntroduction(*response, "").IgnoreError();
+    if (response.ok()) self->channels_.identity().ReadHandshake(*response, "").IgnoreError();
     MutexLock lock(self->mutex_);
     Channel& current = self->route_.relay;
     if (!response.ok() && current == relay) current = nullptr;
@@ -94,7 +94,7 @@ void PeerChannel::Probe(const Channel& relay, StoreId store) {
   channels_.Call(relay.get(),
                  {.method = kForwardMethod, .deadline = SystemClock().Now() + kProbeTimeout},
                  ForwardRequest{node_, store, std::string(IdentityService::kMethod),
-                                channels_.identity().EncodeIntroduction("")},
+                                channels_.identity().EncodeHandshake("")},
                  Unwrapping(std::move(done)));
 }
 

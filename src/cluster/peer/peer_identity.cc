@@ -58,7 +58,7 @@ class IdentityService::Handshake final : public net::ClientHandshake {
   std::string_view method() const override { return kMethod; }
 
   std::string Request(const std::string& local_ip) const override {
-    return service_->EncodeIntroduction(local_ip);
+    return service_->EncodeHandshake(local_ip);
   }
 
   Status Verify(const std::string& ip, const StatusOr<std::string>& response) const override {
@@ -66,7 +66,7 @@ class IdentityService::Handshake final : public net::ClientHandshake {
     // cluster id.
     if (ReasonOf(response.status()) == Reason::kUnknownRoute) return OkStatus();
     VECTRON_RETURN_IF_ERROR(response.status());
-    const StatusOr<PeerIdentity> peer = service_->ReadIntroduction(*response, /*ip=*/"");
+    const StatusOr<PeerIdentity> peer = service_->ReadHandshake(*response, /*ip=*/"");
     if (!peer.ok()) return peer.status();
     // A call addressed to any node may go through a load balancer, whose IP address must not be
     // recorded as the node's.
@@ -120,16 +120,16 @@ PeerIdentity IdentityService::Self() const {
   return self_;
 }
 
-std::string IdentityService::EncodeIntroduction(const std::string& local_ip) {
-  const HandshakeMessage introduction{Self(), local_ip, resolver_->Observed()};
+std::string IdentityService::EncodeHandshake(const std::string& local_ip) {
+  const HandshakeMessage handshake_message{Self(), local_ip, resolver_->Observed()};
   // Record this node's own IP address, so that later responses pass it to peers that can reach this
   // node only through a relay.
-  LearnFrom({.sender = introduction.sender}, local_ip);
-  return Encode(introduction);
+  LearnFrom({.sender = handshake_message.sender}, local_ip);
+  return Encode(handshake_message);
 }
 
-StatusOr<PeerIdentity> IdentityService::ReadIntroduction(std::string_view response,
-                                                         const std::string& ip) {
+StatusOr<PeerIdentity> IdentityService::ReadHandshake(std::string_view response,
+                                                      const std::string& ip) {
   VECTRON_ASSIGN_OR_RETURN(const HandshakeMessage peer, Decode<HandshakeMessage>(response));
   LearnFrom(peer, ip);
   return peer.sender;

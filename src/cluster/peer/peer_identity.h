@@ -53,10 +53,10 @@ class IdentityService final : public ValueService,
                                                             net::ClientLoop* loop);
 
   // Returns the serialized request for kMethod. `local_ip` is empty if the call is relayed.
-  std::string EncodeIntroduction(const std::string& local_ip);
+  std::string EncodeHandshake(const std::string& local_ip);
   // Records the addresses in a serialized response and returns its sender. `ip` is empty if the
   // call was relayed.
-  StatusOr<PeerIdentity> ReadIntroduction(std::string_view response, const std::string& ip);
+  StatusOr<PeerIdentity> ReadHandshake(std::string_view response, const std::string& ip);
 
  private:
   class Handshake;
