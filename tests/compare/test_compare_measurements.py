@@ -14,7 +14,7 @@ from vectron_tools.compare.results import Results
 from vectron_tools.compare.usage import generator_limited
 
 
-def test_open_loop_charges_a_stall_to_the_requests_queued_behind_it():
+def test_open_loop_latency_includes_queueing_behind_a_stall():
     load = Load(lambda i: time.sleep(0.3 if i == 0 else 0), 1, 10, rate=100, queue_timeout_s=600)
     samples = load.run("test")
     assert np.diff([s.scheduled for s in samples]) == pytest.approx([0.01] * 9, abs=1e-6)
@@ -84,7 +84,7 @@ def test_recovery_ends_after_the_last_failure(outcomes, expected):
     assert faults.recovery_s(samples, fault_time=0.5, stable_s=2) == expected
 
 
-def test_one_lucky_request_does_not_hide_a_stall():
+def test_single_fast_request_does_not_end_recovery_early():
     def finish(t):
         return 1.9 if 0.15 < t < 1.9 else t + 0.01
 
@@ -134,7 +134,7 @@ def test_unreachable_recall_has_no_ef():
     assert search.smallest_ef(lambda ef: 0.9, 0.95) is None
 
 
-def test_a_prefix_has_its_own_ground_truth(tmp_path):
+def test_ground_truth_is_recomputed_for_a_prefix_of_the_base(tmp_path):
     texmex.write_fvecs(tmp_path / "sift_base.fvecs", [[x, 0] for x in range(30)])
     texmex.write_fvecs(tmp_path / "sift_query.fvecs", [[100, 0]])
     np.array([10, *range(29, 19, -1)], "<i4").tofile(tmp_path / "sift_groundtruth.ivecs")

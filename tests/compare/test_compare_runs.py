@@ -73,7 +73,7 @@ def test_timed_experiments_measure_vectron_and_skip_a_missing_peer(finished):
     assert not (out / "server-data.tmp").exists()
 
 
-def test_publishing_states_sizes_and_losses_and_keeps_the_prose(finished, tmp_path):
+def test_publish_writes_sizes_and_losses_and_keeps_other_text(finished, tmp_path):
     vectron_cell = finished[1]["cells"]["ingestion-vectron-single-200-8x1000"]
     milvus_cell = copy.deepcopy(vectron_cell) | {"system": "milvus"}
     milvus_cell["result"]["acknowledged_s"] /= 2

@@ -130,7 +130,7 @@ def test_payloads_are_text_and_large_ids_are_exact(page, create_collection):
     expect_text(panel(page, "Results"))
 
 
-def test_awkward_names_open_and_fit_a_narrow_window(page, create_collection):
+def test_long_name_with_special_characters_opens_and_fits_a_narrow_window(page, create_collection):
     name = "R&D #1, 50%2B é+" + "x" * 60
     point = {"id": "0f8fad5b-d9cb-469f-a165-70867728950e", "vector": [0, 0], "payload": {"a": 1}}
     create_collection(urllib.parse.quote(name), [point])
@@ -247,9 +247,9 @@ def test_the_map_shows_a_failover(page, cluster, shirts):
     victim = cluster.node_of(victim_id)
     survivor = next(node for node in cluster.nodes if node is not victim)
     page.goto(f"{survivor.http_url}/dashboard")
-    orphan = page.context.new_page()
-    orphan.goto(f"{victim.http_url}/dashboard")
-    for each in (page, orphan):
+    victim_page = page.context.new_page()
+    victim_page.goto(f"{victim.http_url}/dashboard")
+    for each in (page, victim_page):
         expect(each.get_by_text("3 of 3 nodes up")).to_be_visible()
 
     row = shard_row(page, shard)
@@ -260,12 +260,12 @@ def test_the_map_shows_a_failover(page, cluster, shirts):
         expect(page.get_by_role("log")).to_contain_text(f"Node {victim_id} is down")
         expect(page.get_by_text("2 of 3 nodes up")).to_be_visible()
         # The dead node's own console keeps its last map, with links to the other nodes.
-        expect(orphan.get_by_role("alert")).to_contain_text("does not respond")
-        expect(orphan.get_by_role("link", name=f":{survivor.http_port}")).to_be_visible()
+        expect(victim_page.get_by_role("alert")).to_contain_text("does not respond")
+        expect(victim_page.get_by_role("link", name=f":{survivor.http_port}")).to_be_visible()
     finally:
         cluster.up()
     expect(row).to_contain_text("healthy")
-    expect(orphan.get_by_text("3 of 3 nodes up")).to_be_visible()
+    expect(victim_page.get_by_text("3 of 3 nodes up")).to_be_visible()
 
 
 def test_a_401_prompts_for_an_api_key(page, shirts):
@@ -288,7 +288,7 @@ def test_a_401_prompts_for_an_api_key(page, shirts):
     expect(page.get_by_role("row", name="shirts")).to_contain_text("90")
 
 
-def test_backups_report_a_server_without_them(page, shirts):
+def test_backups_tab_reports_unsupported_server(page, shirts):
     responses = [(400, "UNSUPPORTED"), (404, None), (501, None)]
 
     def reject(route):

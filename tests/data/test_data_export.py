@@ -165,7 +165,7 @@ def test_corrupt_or_malicious_export_is_rejected(tool, original, tmp_path):
     assert "manifest.json is invalid" in tool.fails("import", "escape", "out")
 
 
-def test_export_notices_a_concurrent_write(tool, shared_server):
+def test_export_detects_a_concurrent_write(tool, shared_server):
     rest(shared_server, "PUT", "/collections/live", {"vectors": {"size": 1, "distance": "Dot"}})
 
     def write_after_scroll(method, context, forward):

@@ -133,7 +133,7 @@ def test_partitioned_directory(tool, shared_server, stored_points, tmp_path):
     assert payloads == {1: {"lang": "en"}, 2: {"lang": "a/b"}, 3: {"lang": None}, 4: {}}
 
 
-def test_parquet_vectors_need_no_option(tool, shared_server, stored_points):
+def test_parquet_vector_column_is_detected_automatically(tool, shared_server, stored_points):
     tensors = pa.FixedShapeTensorArray.from_numpy_ndarray(np.float32([[1, 2], [3, 4]]))
     pq.write_table(pa.table({"e": tensors}), "tensor.parquet")
     integers = pa.array([[5, 6]], pa.list_(pa.uint8()))
@@ -272,7 +272,7 @@ def test_modified_input_needs_restart(tool, shared_server, tmp_path):
     assert tool.ok("import", "fixed", "in.jsonl", "--restart")["written"] == 5
 
 
-def test_checkpoint_is_void_after_the_collection_is_recreated(tool, shared_server, tmp_path):
+def test_checkpoint_is_rejected_after_the_collection_is_recreated(tool, shared_server, tmp_path):
     write_jsonl(tmp_path / "in.jsonl", [*numbered_rows(3), "oops"])
     tool.fails("import", "again", "in.jsonl", "--batch-size", 1)
     rest(shared_server, "DELETE", "/collections/again")

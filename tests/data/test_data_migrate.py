@@ -1,6 +1,6 @@
 """Migration from Qdrant.
 
-No Qdrant server takes part. The source is a second Vectron server, behind a proxy that adds the
+No Qdrant server is used. The source is a second Vectron server, behind a proxy that adds the
 settings that only Qdrant returns. Qdrant's client checks that those responses have its format.
 """
 
@@ -191,7 +191,7 @@ def test_migration_resumes_at_the_saved_offset(
         ("payloads", {}, {}, {}),
     ],
 )
-def test_migration_copies_what_the_source_returns(
+def test_migration_copies_normalized_and_rounded_vectors_unchanged(
     tool, shared_server, stored_points, source, name, vectors, written, copied
 ):
     rest(source, "PUT", f"/collections/{name}", {"vectors": vectors})

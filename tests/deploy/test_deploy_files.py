@@ -55,7 +55,7 @@ def test_alerts_fire_when_they_should():
     check(promtool, "test", "rules", ROOT / "tests/deploy/alerts_test.yaml")
 
 
-def test_every_alert_names_the_runbook_that_the_index_lists_for_it():
+def test_alert_runbooks_match_the_runbook_index():
     index = (ROOT / "docs/operations/runbooks/index.md").read_text()
     for rule in load(CHART / "alerts.yaml")["groups"][0]["rules"]:
         runbook = ROOT / rule["annotations"]["runbook"]

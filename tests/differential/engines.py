@@ -1,4 +1,4 @@
-"""Vectron and Qdrant's embedded engine behind one interface. Requests are REST bodies."""
+"""Vectron and Qdrant's embedded engine behind pair interface. Requests are REST bodies."""
 
 import uuid
 
@@ -190,7 +190,9 @@ def _vector(vector):
 
 
 def _pairs(pairs):
-    return [edge.ContextPair(_vector(one["positive"]), _vector(one["negative"])) for one in pairs]
+    return [
+        edge.ContextPair(_vector(pair["positive"]), _vector(pair["negative"])) for pair in pairs
+    ]
 
 
 def _query(query, using):
@@ -231,17 +233,19 @@ def _filter(body):
         for name in ("must", "should", "must_not")
         if name in body
     }
-    if some := body.get("min_should"):
+    if min_should := body.get("min_should"):
         clauses["min_should"] = edge.MinShould(
-            [*map(_condition, some["conditions"])], some["min_count"]
+            [*map(_condition, min_should["conditions"])], min_should["min_count"]
         )
     return edge.Filter(**clauses)
 
 
 def _condition(condition):
     match condition:
-        case {"key": key, **tests}:
-            return edge.FieldCondition(key, **{name: _test(name, tests[name]) for name in tests})
+        case {"key": key, **predicates}:
+            return edge.FieldCondition(
+                key, **{name: _predicate(name, predicates[name]) for name in predicates}
+            )
         case {"is_empty": {"key": key}}:
             return edge.IsEmptyCondition(key)
         case {"is_null": {"key": key}}:
@@ -255,24 +259,26 @@ def _condition(condition):
     return _filter(condition)
 
 
-def _test(name, test):
+def _predicate(name, predicate):
     match name:
         case "match":
-            [(kind, value)] = test.items()
+            [(kind, value)] = predicate.items()
             if isinstance(value, bool):
                 value = numpy.bool_(value)  # the binding would read True as the integer 1
             return getattr(edge, "Match" + _camel_case(kind))(value)
         case "range":
-            is_datetime = any(isinstance(bound, str) for bound in test.values())
-            return (edge.RangeDateTime if is_datetime else edge.RangeFloat)(**test)
+            is_datetime = any(isinstance(bound, str) for bound in predicate.values())
+            return (edge.RangeDateTime if is_datetime else edge.RangeFloat)(**predicate)
         case "values_count":
-            return edge.ValuesCount(**test)
+            return edge.ValuesCount(**predicate)
         case "geo_radius":
-            return edge.GeoRadius(edge.GeoPoint(**test["center"]), test["radius"])
+            return edge.GeoRadius(edge.GeoPoint(**predicate["center"]), predicate["radius"])
         case "geo_bounding_box":
-            return edge.GeoBoundingBox(**{key: edge.GeoPoint(**at) for key, at in test.items()})
+            return edge.GeoBoundingBox(
+                **{key: edge.GeoPoint(**at) for key, at in predicate.items()}
+            )
         case "geo_polygon":
-            return edge.GeoPolygon([edge.GeoPoint(**at) for at in test["exterior"]["points"]])
+            return edge.GeoPolygon([edge.GeoPoint(**at) for at in predicate["exterior"]["points"]])
     raise ValueError(name)
 
 

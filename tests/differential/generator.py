@@ -44,7 +44,7 @@ class Generator(random.Random):
             name for name in (*OPTIONAL_INDEXES, *self.required_indexes, "mixed") if "." not in name
         ]
 
-    def _some(self, make, low, high):
+    def _list_of(self, make, low, high):
         return [make() for _ in range(self.randint(low, high))]
 
     def _subset(self, options):
@@ -81,8 +81,10 @@ class Generator(random.Random):
             case "datetime":
                 return self._datetime()
             case "uuid":
-                one = uuid.UUID(int=0xABCDEF << self.randrange(4))
-                return self.choice([str(one), str(one).upper(), one.hex, one.urn, f"{{{one}}}"])
+                value = uuid.UUID(int=0xABCDEF << self.randrange(4))
+                return self.choice(
+                    [str(value), str(value).upper(), value.hex, value.urn, f"{{{value}}}"]
+                )
             case "chinese":
                 return "，".join(self.sample(CHINESE_WORDS, self.randint(1, 2)))
             case "mixed":
@@ -120,7 +122,7 @@ class Generator(random.Random):
 
     def _object(self, fields):
         def stored(field):
-            shapes = [self.value(field), self._some(lambda: self.value(field), 0, 3), None]
+            shapes = [self.value(field), self._list_of(lambda: self.value(field), 0, 3), None]
             return self.choices(shapes, weights=[6, 3, 1])[0]
 
         return {field: stored(field) for field in fields if self.random() < 0.85}
@@ -129,12 +131,12 @@ class Generator(random.Random):
         if using in METRICS:
             return [self.gauss(0, 1) for _ in range(DIMENSION)]
         if using in MULTIVECTORS:
-            return self._some(lambda: self._vector(MULTIVECTORS[using]), 1, 3)
+            return self._list_of(lambda: self._vector(MULTIVECTORS[using]), 1, 3)
         indices = sorted(self.sample(range(SPARSE_DIMENSION), self.randint(1, 3)))
         return {"indices": indices, "values": [self.uniform(0.1, 2) for _ in indices]}
 
     def point(self, point_id):
-        items = self._some(lambda: self._object(["keyword", "float", "mixed"]), 0, 3)
+        items = self._list_of(lambda: self._object(["keyword", "float", "mixed"]), 0, 3)
         names = self.sample(VECTORS, len(VECTORS) - self.randint(0, 2))
         return {
             "id": point_id,
@@ -148,10 +150,10 @@ class Generator(random.Random):
 
     def _match(self, make):
         kind = self.choice(["value", "any", "except"])
-        return {"match": {kind: make() if kind == "value" else self._some(make, 1, 3)}}
+        return {"match": {kind: make() if kind == "value" else self._list_of(make, 1, 3)}}
 
     def _area(self):
-        a, b, c = sorted(self._some(lambda: self.value("geo"), 3, 3), key=lambda at: -at["lat"])
+        a, b, c = sorted(self._list_of(lambda: self.value("geo"), 3, 3), key=lambda at: -at["lat"])
         c["lon"] = (a["lon"] + self.uniform(10, 200) + 180) % 360 - 180
         return self.choice(
             [
@@ -161,7 +163,7 @@ class Generator(random.Random):
             ]
         )
 
-    def _test(self, field):
+    def _predicate(self, field):
         def make():
             return self.value(field)
 
@@ -181,14 +183,14 @@ class Generator(random.Random):
             case "chinese":
                 return {"match": {self.choice(["text", "text_any"]): make()}}
             case "mixed":
-                return self._test(self.choice(["keyword", "integer", "float", "bool"]))
-        words = self._some(lambda: self.choice(WORDS)[: self.choice([3, None, None])], 1, 2)
+                return self._predicate(self.choice(["keyword", "integer", "float", "bool"]))
+        words = self._list_of(lambda: self.choice(WORDS)[: self.choice([3, None, None])], 1, 2)
         return {"match": {self.choice(["text", "text_any", "phrase"]): " ".join(words)}}
 
     def _field_condition(self, keys):
         key = self.choice(keys)
         if self.random() < 0.8:
-            return {"key": key, **self._test(key.split(".")[-1])}
+            return {"key": key, **self._predicate(key.split(".")[-1])}
         return self.choice(
             [
                 {"is_empty": {"key": key}},
@@ -200,9 +202,9 @@ class Generator(random.Random):
     def _clauses(self, make):
         names = self.sample(["must", "should", "must_not", "min_should"], self.choice([1, 1, 2]))
         return {
-            name: {"conditions": self._some(make, 3, 4), "min_count": 2}
+            name: {"conditions": self._list_of(make, 3, 4), "min_count": 2}
             if name == "min_should"
-            else self._some(make, 1, 2)
+            else self._list_of(make, 1, 2)
             for name in names
         }
 
@@ -279,7 +281,7 @@ class Generator(random.Random):
         def vector():
             return self._vector(body["using"])
 
-        pairs = self._some(lambda: {"positive": vector(), "negative": vector()}, 1, 2)
+        pairs = self._list_of(lambda: {"positive": vector(), "negative": vector()}, 1, 2)
         match kind:
             case "nearest" | "idf":
                 return body | self._subset({"score_threshold": self.uniform(0, 2)})
@@ -287,8 +289,8 @@ class Generator(random.Random):
                 return body | {
                     "query": {
                         "recommend": {
-                            "positive": self._some(vector, 1, 2),
-                            "negative": self._some(vector, 0, 2),
+                            "positive": self._list_of(vector, 1, 2),
+                            "negative": self._list_of(vector, 0, 2),
                             "strategy": kind,
                         }
                     }
@@ -298,7 +300,7 @@ class Generator(random.Random):
             case "context":
                 return body | {"query": {"context": pairs}}
             case "feedback":
-                items = self._some(
+                items = self._list_of(
                     lambda: {"example": vector(), "score": self.randrange(4) / 3}, 1, 4
                 )
                 strategy = {"naive": {name: self.uniform(0.2, 2) for name in "abc"}}
@@ -308,7 +310,7 @@ class Generator(random.Random):
                 mmr = {"diversity": self.uniform(0.1, 0.9), "candidates_limit": self.randint(1, 40)}
                 return body | {"query": body["query"] | {"mmr": mmr}}
             case "rescore":
-                return body | {"prefetch": self._some(self.nearest, 1, 2)}
+                return body | {"prefetch": self._list_of(self.nearest, 1, 2)}
         del body["using"]
         names = ("Cosine", "Dot", "multiDot", *SPARSE) if kind == "dbsf" else VECTORS
         return body | {

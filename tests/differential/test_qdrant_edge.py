@@ -18,7 +18,7 @@ ALL = {"limit": 1000, "with_payload": False}
 MULTILINGUAL = {"type": "text", "tokenizer": "multilingual"}
 
 # The intended differences follow. Both sides of each are asserted, so the list cannot go stale.
-# name: (index, stored value, test, whether Vectron matches). Qdrant says the opposite.
+# name: (index, stored value, predicate, whether Vectron matches). Qdrant returns the opposite.
 VALUE_DIFFERENCES = {
     # Qdrant's result depends on the index. Vectron gives the indexed result in both cases ...
     "large integer": (None, LARGE + 1, {"range": {"lte": LARGE}}, False),
@@ -61,7 +61,7 @@ VALUE_DIFFERENCES = {
         },
         True,
     ),
-    # Qdrant's multilingual tokenizer drops numbers, and accents even if told not to.
+    # Qdrant's multilingual tokenizer drops numbers, and accents even without ascii_folding.
     "multilingual number": (
         MULTILINGUAL,
         "error 404",
@@ -93,7 +93,7 @@ QUERY_DIFFERENCES = {
         [],
         [1, 2],
     ),
-    # With an index, Qdrant overlooks an empty field if another object of the array has a value.
+    # With an index, Qdrant misses an empty field if another object of the array has a value.
     "nested is_empty": (
         NEAREST
         | {
@@ -111,7 +111,7 @@ QUERY_DIFFERENCES = {
 
 @pytest.mark.parametrize("name", VALUE_DIFFERENCES)
 def test_intended_value_difference(shared_server, tmp_path, name):
-    index, value, test, matches = VALUE_DIFFERENCES[name]
+    index, value, predicate, matches = VALUE_DIFFERENCES[name]
     indexes = {"v": index} if index else {}
     for engine, expected in (
         (Vectron(shared_server, indexes), matches),
@@ -119,7 +119,9 @@ def test_intended_value_difference(shared_server, tmp_path, name):
     ):
         with contextlib.closing(engine):
             engine.write("upsert", {"points": [{"id": 1, "vector": {}, "payload": {"v": value}}]})
-            assert engine.count({"filter": {"must": [{"key": "v", **test}]}}) == expected, engine
+            assert engine.count({"filter": {"must": [{"key": "v", **predicate}]}}) == expected, (
+                engine
+            )
 
 
 @pytest.mark.parametrize("name", QUERY_DIFFERENCES)
@@ -278,7 +280,7 @@ def generate(request):
     return Generator(request.node.name)
 
 
-def agreed(engines, method, body):
+def check_same(engines, method, body):
     """The result on which all engines agree."""
     expected, *results = [getattr(engine, method)(body) for engine in engines]
     for result in results:
@@ -287,26 +289,26 @@ def agreed(engines, method, body):
 
 
 def test_filtered_writes_leave_the_same_payloads(engines):
-    assert len(agreed(engines, "scroll", ALL | {"with_payload": True})) > POINT_COUNT / 3
+    assert len(check_same(engines, "scroll", ALL | {"with_payload": True})) > POINT_COUNT / 3
 
 
 def test_filters(engines, generate):
-    total = agreed(engines, "count", {})
+    total = check_same(engines, "count", {})
     # Single conditions come first, because their failures are easier to read.
     filters = [{"must": [generate.condition(depth=0)]} for _ in range(400)]
     filters += [generate.filter() for _ in range(200)]
-    counts = [len(agreed(engines, "scroll", ALL | {"filter": one})) for one in filters]
+    counts = [len(check_same(engines, "scroll", ALL | {"filter": each})) for each in filters]
     assert sum(0 < count < total for count in counts) > len(filters) / 2
 
 
 def test_payload_projections(engines, generate):
     for kind in ["include", "exclude"] * 8:
-        agreed(engines, "scroll", {"limit": 30, "with_payload": {kind: generate.paths()}})
+        check_same(engines, "scroll", {"limit": 30, "with_payload": {kind: generate.paths()}})
 
 
 def test_facets(engines, generate):
     for key in ["keyword", "integer", "bool", "uuid", "items[].keyword"] * 8:
-        agreed(
+        check_same(
             engines,
             "facet",
             {"key": key, "limit": generate.choice([2, 100]), "filter": generate.filter()},
@@ -323,10 +325,12 @@ def test_order_by(engines, generate):
         }
         body = ALL | {"order_by": order, "filter": generate.filter()}
         sign = 1 if order["direction"] == "asc" else -1
-        # Qdrant leaves the order of ties open.
+        # Qdrant does not define the order of ties.
         expected = sorted(set(qdrant.scroll(body)), key=lambda row: (sign * row[1], row[0]))
         limit = generate.choice([5, 1000])
-        assert agreed(collections, "scroll", body | {"limit": limit}) == expected[:limit], str(body)
+        assert check_same(collections, "scroll", body | {"limit": limit}) == expected[:limit], str(
+            body
+        )
 
 
 @pytest.mark.parametrize(
@@ -375,4 +379,4 @@ def test_groups_follow_the_ranking(engines, generate):
                 groups.setdefault(value, []).append(point_id)
         expected = [(value, ids[:size]) for value, ids in groups.items() if value is not None]
         body |= {"group_by": key, "group_size": size}
-        assert agreed(collections, "groups", body) == expected[: body["limit"]], str(body)
+        assert check_same(collections, "groups", body) == expected[: body["limit"]], str(body)

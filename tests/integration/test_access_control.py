@@ -26,7 +26,7 @@ def point_alias(manager, alias, collection):
     manager.result("POST", "/collections/aliases", {"actions": [action]})
 
 
-def test_either_header_carries_the_credential(secured_server):
+def test_authorization_header_is_accepted(secured_server):
     caller = Caller(secured_server, None)
     for scheme in ("Bearer", "bearer "):
         headers = {"Authorization": f"{scheme} {READ_ONLY_KEY}"}
@@ -43,14 +43,14 @@ def test_unsigned_jwt_is_rejected(secured_server):
 
 
 @pytest.mark.parametrize("request_line", ["PUT /collections/c/points", "GET /healthz"])
-def test_body_is_not_awaited_without_a_credential(secured_server, request_line):
+def test_unauthenticated_request_is_rejected_before_its_body(secured_server, request_line):
     with socket.create_connection((secured_server.host, secured_server.http_port), 10) as client:
         head = "Host: h\r\nContent-Length: 50000000\r\nExpect: 100-continue"
         client.sendall(f"{request_line} HTTP/1.1\r\n{head}\r\n\r\n".encode())
         assert client.recv(100).startswith(b"HTTP/1.1 401 ")
 
 
-def test_grpc_message_is_not_awaited_without_a_credential(secured_server):
+def test_unauthenticated_grpc_call_is_rejected_before_its_message(secured_server):
     never_sent = queue.Queue()
     with grpc.insecure_channel(secured_server.grpc_address) as channel:
         call = channel.stream_unary("/vectron.v1.Vectron/StoreVector")
@@ -78,7 +78,7 @@ def test_revocation_ends_an_open_stream(secured_server, manager, grpc_api):
         messages.put(None)
 
 
-def test_revocation_reaches_a_stream_that_has_sent_nothing(secured_server, manager, grpc_api):
+def test_revocation_applies_to_an_idle_stream(secured_server, manager, grpc_api):
     metadata = [("api-key", manager.create_key("sleeper", {"global": "write"}))]
     messages = queue.Queue()
     with grpc.insecure_channel(secured_server.grpc_address) as channel:
@@ -108,7 +108,7 @@ def test_value_exists_revokes_a_token(secured_server, manager):
     assert caller.status("GET", "/metrics") == 401
 
 
-def test_rights_follow_the_collection_and_not_the_alias(secured_server, manager):
+def test_access_through_an_alias_is_checked_against_its_collection(secured_server, manager):
     create(manager, "mine")
     create(manager, "secret")
     caller = Caller(secured_server, scoped_jwt("rw", "mine", "current"))

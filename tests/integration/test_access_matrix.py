@@ -292,9 +292,9 @@ def credentials(manager):
 def check_roles(name, allowed, manager, credentials, attempt):
     """`attempt(key)` returns 401, 403 or 404 for such an error, and any other status otherwise."""
     manager.send(*example_of("PUT ~"))
-    everyone = {"payload": {"tenant": "acme"}, "filter": {"must": [{"has_id": [1, 2, 3]}]}}
+    set_tenant = {"payload": {"tenant": "acme"}, "filter": {"must": [{"has_id": [1, 2, 3]}]}}
     manager.result(*example_of("PUT ~/points"))
-    manager.result("POST", "/collections/shoes/points/payload", everyone)
+    manager.result("POST", "/collections/shoes/points/payload", set_tenant)
     manager.result(*example_of("PUT ~/id-sets/{name}"))
     for role in sorted(PUBLIC - allowed):
         expected = 403 if role in AUTHENTICATED else 401

@@ -270,7 +270,7 @@ def test_missing_and_existing_collections_have_distinct_errors(stub, v1, collect
     assert (code, reason) == ("ALREADY_EXISTS", "COLLECTION_EXISTS") and collection in message
 
 
-def test_write_sessions_are_validated_and_forgotten_writes_fail_fast(stub, v1, collection):
+def test_write_sessions_are_validated_and_stale_sequences_fail_fast(stub, v1, collection):
     def store(**session):
         return v1.DeleteVectorsRequest(
             collection=collection, ids=[v1.PointId(number=99)], session=v1.WriteSession(**session)

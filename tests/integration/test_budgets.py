@@ -42,7 +42,7 @@ def send_expensive_grpc_requests(server, grpc_api):
             assert "budget" in raised.value.details(), (case, raised.value)
 
 
-def test_generated_requests_stay_within_budget_beside_a_probe(make_server, grpc_api):
+def test_expensive_requests_stay_within_budget_and_do_not_block_others(make_server, grpc_api):
     """VECTRON_EXPENSIVE_SEED chooses other sizes and another sample of the filtered requests."""
     rng = random.Random(os.environ.get("VECTRON_EXPENSIVE_SEED", "1"))
     server = make_server(
@@ -69,7 +69,7 @@ def test_generated_requests_stay_within_budget_beside_a_probe(make_server, grpc_
         send_expensive_grpc_requests(server, grpc_api)
     if not has_sanitizer(server):
         assert server.memory_bytes("VmHWM") - before < 700 << 20
-    # Failed requests returned their memory.
+    # Failed requests released their memory.
     assert (
         server.http(
             "POST", expensive.COLLECTION + "/points/query", {"limit": 1_000, "with_payload": True}
@@ -79,7 +79,7 @@ def test_generated_requests_stay_within_budget_beside_a_probe(make_server, grpc_
 
 
 @pytest.mark.parametrize("shard_count", [1, 3])
-def test_only_selected_fields_and_existing_points_count(make_server, shard_count):
+def test_only_selected_fields_and_existing_points_count_toward_budgets(make_server, shard_count):
     server = make_server(
         "--response-bytes-max", "64KiB", "--request-memory-bytes-max", "1MiB"
     ).start()
@@ -124,8 +124,9 @@ def test_only_selected_fields_and_existing_points_count(make_server, shard_count
             [group["hits"][0] for group in groups],
         ):
             assert [point["payload"] for point in points] == [{"k": i} for i in ids]
-    one = nearest | {"filter": {"must": [{"has_id": [1]}]}}
-    for query in (one, {"prefetch": one, "query": {"fusion": "rrf"}}, {"filter": one["filter"]}):
+    single = nearest | {"filter": {"must": [{"has_id": [1]}]}}
+    fused = {"prefetch": single, "query": {"fusion": "rrf"}}
+    for query in (single, fused, {"filter": single["filter"]}):
         results = call("/query/batch", {"searches": [query | {"with_payload": ["k"]}] * 101})
         assert [result["points"][0]["payload"] for result in results] == [{"k": 1}] * 101
 
@@ -140,7 +141,7 @@ def test_only_selected_fields_and_existing_points_count(make_server, shard_count
     assert len(pages) > 1 and sum(pages, []) == list(range(10_000))
 
 
-def test_large_counts_are_limited_only_by_what_they_cost(make_server):
+def test_large_limits_are_accepted_within_the_budgets(make_server):
     server = make_server("--batch-queries-max", "8").start()
     config = {
         "vectors": {"size": 2, "distance": "Euclid"},

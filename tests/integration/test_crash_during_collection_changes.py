@@ -22,7 +22,7 @@ class Client(threading.Thread):
         self.random = random.Random(seed)
         self.exists = None  # None: the outcome of the last change is unknown
         self.acknowledged = 0
-        self.wrong = []
+        self.errors = []
 
     def run(self):
         try:
@@ -35,7 +35,7 @@ class Client(threading.Thread):
         code, response = self.server.http(method, f"/collections/{self.collection}{path}", body)
         # 503 means that the server is shutting down.
         if code not in (200, 503):
-            self.wrong.append((method, path, code, response))
+            self.errors.append((method, path, code, response))
         if code != 200:
             raise ConnectionError
         return response
@@ -66,14 +66,14 @@ class Client(threading.Thread):
             )
             best = found["result"]["points"][0]
             if best["id"] != 10 * i + 3 or best["payload"] != {"i": i}:
-                self.wrong.append(("found", i, best))
+                self.errors.append(("found", i, best))
 
 
 def check(server, clients):
     _, listed = server.http("GET", "/collections")
     names = {collection["name"] for collection in listed["result"]["collections"]}
     for client in clients:
-        assert client.wrong == []
+        assert client.errors == []
         if client.exists is None:
             continue
         assert (client.collection in names) == client.exists

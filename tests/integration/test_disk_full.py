@@ -44,11 +44,11 @@ class Ballast:
         self.directory = directory
         self.path = directory / "ballast"
 
-    def leave_free(self, wanted_bytes):
-        """Resizes the file until about `wanted_bytes` are free."""
+    def leave_free(self, target_bytes):
+        """Resizes the file until about `target_bytes` are free."""
         with open(self.path, "ab") as file:
             for _ in range(20):
-                surplus = free_bytes(self.directory) - wanted_bytes
+                surplus = free_bytes(self.directory) - target_bytes
                 size = max(0, file.seek(0, os.SEEK_END) + surplus)
                 if surplus < 0:
                     os.truncate(self.path, size)
@@ -56,7 +56,7 @@ class Ballast:
                     os.posix_fallocate(file.fileno(), 0, max(size, 1))
                 except OSError:
                     pass  # the server used some space in the meantime; retry
-        assert abs(free_bytes(self.directory) - wanted_bytes) < MIB, free_bytes(self.directory)
+        assert abs(free_bytes(self.directory) - target_bytes) < MIB, free_bytes(self.directory)
 
     def fill_disk(self):
         """Fills the disk completely, including space that the server frees meanwhile."""
@@ -127,18 +127,18 @@ class Model:
             if offset is None:
                 break
         assert found == self.points
-        some = max(self.points)
+        last_id = max(self.points)
         code, body = self.server.http(
-            "POST", "/collections/c/points/query", {"query": self.vector(some), "limit": 1}
+            "POST", "/collections/c/points/query", {"query": self.vector(last_id), "limit": 1}
         )
         assert code == 200 and body["result"]["points"][0]["score"] == 0, body
 
 
-def eventually(call, wanted_code, timeout_s=30):
+def eventually(call, expected_code, timeout_s=30):
     deadline = time.monotonic() + timeout_s
     while True:
         code, body = call()
-        if code == wanted_code:
+        if code == expected_code:
             return body
         assert time.monotonic() < deadline, (code, body)
         time.sleep(0.1)
@@ -156,7 +156,7 @@ def full_server(small_disk, make_server):
     return server, model, Ballast(small_disk)
 
 
-def test_growth_is_rejected_before_deletes_and_drops(full_server):
+def test_upserts_are_rejected_at_a_higher_threshold_than_deletes_and_drops(full_server):
     server, model, ballast = full_server
     ballast.leave_free(RESERVE - 8 * MIB)
     body = eventually(model.write, 507)

@@ -56,9 +56,9 @@ RED_FILTER = {"must": [{"key": "colour", "match": {"value": "red"}}]}
     ],
 )
 def test_facets(shared_server, paths, body):
-    one, *others = query_all(shared_server, paths, "/facet", body)
-    assert others == [one, one]
-    counts = [hit["count"] for hit in one["hits"]]
+    first, *others = query_all(shared_server, paths, "/facet", body)
+    assert others == [first, first]
+    counts = [hit["count"] for hit in first["hits"]]
     assert counts == sorted(counts, reverse=True)
     assert bool(counts) == (body["key"] != "nothing")
 
@@ -79,17 +79,17 @@ def test_facets(shared_server, paths, body):
     ],
 )
 def test_order_by(shared_server, paths, body):
-    one, *others = query_all(shared_server, paths, "/points/scroll", body)
-    assert others == [one, one]
-    assert one["next_page_offset"] is None
-    assert all(point["payload"]["price"] is not None for point in one["points"])
+    first, *others = query_all(shared_server, paths, "/points/scroll", body)
+    assert others == [first, first]
+    assert first["next_page_offset"] is None
+    assert all(point["payload"]["price"] is not None for point in first["points"])
     order = body["order_by"]
     is_descending = isinstance(order, dict) and order.get("direction") == "desc"
-    values = [point["order_value"] for point in one["points"]]
+    values = [point["order_value"] for point in first["points"]]
     assert values == sorted(values, reverse=is_descending)
     if order == "sizes":
         # A point appears once for each of its distinct sizes.
-        sizes = {point["id"]: set(point["payload"]["sizes"]) for point in one["points"]}
+        sizes = {point["id"]: set(point["payload"]["sizes"]) for point in first["points"]}
         assert len(sizes) == COUNT
         assert len(values) == sum(map(len, sizes.values()))
     elif order == "colour":
@@ -108,7 +108,7 @@ def test_slices(shared_server, paths):
         )
         for index in range(5)
     ]
-    assert all(others == [one, one] for one, *others in parts)
-    ids = [point["id"] for one, *_ in parts for point in one["points"]]
+    assert all(others == [first, first] for first, *others in parts)
+    ids = [point["id"] for first, *_ in parts for point in first["points"]]
     assert sorted(ids) == list(range(COUNT))
-    assert all(len(one["points"]) > COUNT / 10 for one, *_ in parts)
+    assert all(len(first["points"]) > COUNT / 10 for first, *_ in parts)

@@ -79,4 +79,4 @@ def test_the_page_and_the_command_find_packages(start):
     os.killpg(page.pid, signal.SIGINT)  # Ctrl-C
     assert page.wait(60) == 0
     printed, _ = start("--section", section, "edit", "text").communicate(timeout=300)
-    assert [line.split()[0] for line in printed.splitlines()] == [one["name"] for one in found]
+    assert [line.split()[0] for line in printed.splitlines()] == [each["name"] for each in found]

@@ -53,11 +53,11 @@ class Collection:
         return response["result"]
 
     def scroll(self, field="id", **body):
-        return [one[field] for one in self.call("/points/scroll", body | {"limit": 99})["points"]]
+        return [hit[field] for hit in self.call("/points/scroll", body | {"limit": 99})["points"]]
 
-    def find(self, **test):
+    def find(self, **predicate):
         """Matching ids. The nested form reads payloads instead of columns, and must agree."""
-        condition = {"should": {"key": "v", **test}}
+        condition = {"should": {"key": "v", **predicate}}
         ids = self.scroll(filter=condition)
         nested = {"must": {"nested": {"key": "items", "filter": condition}}}
         assert self.scroll(filter=nested) == ids
@@ -107,8 +107,8 @@ def test_integers_are_exact_over_grpc(shared_server, grpc_api):
     with grpc.insecure_channel(shared_server.grpc_address) as channel:
         db = grpc_api.stub(channel)
 
-        def count(**test):
-            condition = {"must": [{"field": {"path": "v", **test}}]}
+        def count(**predicate):
+            condition = {"must": [{"field": {"path": "v", **predicate}}]}
             return db.Count(v1.CountRequest(collection=name, filter=condition)).count
 
         for i, value in enumerate(INTEGERS):
@@ -127,7 +127,7 @@ def test_integers_are_exact_over_grpc(shared_server, grpc_api):
             v1.QueryGroupsRequest(collection=name, group_by="v", query={"limit": 99})
         ).groups
         for listed in counts, groups:
-            assert [unwrap(one.value) for one in listed] == INTEGERS
+            assert [unwrap(each.value) for each in listed] == INTEGERS
 
 
 def test_an_integral_float_equals_the_integer(shared_server):
@@ -139,7 +139,7 @@ def test_an_integral_float_equals_the_integer(shared_server):
     assert points.scroll(order_by="v") == [0, 1, 2, 3]
 
 
-def test_a_uuid_index_equates_spellings(shared_server):
+def test_uuid_index_matches_all_uuid_formats(shared_server):
     one, other = uuid.UUID(int=0xABC), uuid.UUID(int=0xDEF)
     values = [str(one), str(one).upper(), [one.hex, one.urn.upper()], f"{{{other}}}", "none"]
     points = Collection(shared_server, values, "uuid")

@@ -78,8 +78,8 @@ def v1(grpc_api):
 @pytest.fixture
 def rest(shared_server, db):
     def post(route, body, shards=4, status=200):
-        got, response = shared_server.http("POST", f"/collections/c{shards}/{route}", body)
-        assert got == status, response
+        actual, response = shared_server.http("POST", f"/collections/c{shards}/{route}", body)
+        assert actual == status, response
         return response
 
     return post
@@ -111,7 +111,7 @@ def test_hits_and_groups_are_the_same_from_any_number_of_shards(rest, kind):
 def test_facets_are_the_same_from_any_number_of_shards(db, v1):
     for shards in SHARD_COUNTS:
         counts = db.Facet(v1.FacetRequest(collection=f"c{shards}", path="group", limit=6)).counts
-        assert [(one.value.integer, one.point_count) for one in counts] == [
+        assert [(each.value.integer, each.point_count) for each in counts] == [
             (0, 16),
             (1, 16),
             (2, 16),
@@ -124,7 +124,7 @@ def test_facets_are_the_same_from_any_number_of_shards(db, v1):
 @pytest.mark.parametrize("prefetch_limit", [1, 20, 200])
 @pytest.mark.parametrize("kind", ["rrf", "dbsf", "rescore", "formula", "order"])
 def test_groups_over_prefetches_follow_the_ungrouped_ranking(rest, kind, prefetch_limit):
-    query = KINDS[kind] | {"prefetch": [one | {"limit": prefetch_limit} for one in (DENSE, TEXT)]}
+    query = KINDS[kind] | {"prefetch": [each | {"limit": prefetch_limit} for each in (DENSE, TEXT)]}
     ranking = {}
     for hit in rest("points/query", query | {"limit": 1000})["result"]["points"]:
         ranking.setdefault(hit["id"] % 13, {}).setdefault(hit["id"], hit)
@@ -141,8 +141,8 @@ def test_groups_over_prefetches_follow_the_ungrouped_ranking(rest, kind, prefetc
 def test_every_shard_explains_every_query(rest, query):
     for route, options in (("points/query", {}), ("points/query/groups", {"group_by": "group"})):
         explanations = rest(route, query | options | {"explain": True})["explanations"]
-        assert len({one["shard"] for one in explanations}) == 4
-        assert all(one["plan"] and one["phases_us"] for one in explanations)
+        assert len({each["shard"] for each in explanations}) == 4
+        assert all(each["plan"] and each["phases_us"] for each in explanations)
 
 
 @pytest.mark.parametrize(
@@ -155,7 +155,7 @@ def test_every_shard_explains_every_query(rest, query):
 )
 def test_explain_names_the_plan(rest, query, plan):
     explanations = rest("points/query", query | {"explain": True})["explanations"]
-    assert {one["plan"] for one in explanations} == {plan}
+    assert {each["plan"] for each in explanations} == {plan}
 
 
 def test_grpc_results_match_rest(rest, db, v1):
@@ -170,8 +170,8 @@ def test_grpc_results_match_rest(rest, db, v1):
         "limit": 20,
     }
     examples = [
-        {"vector": {"id": {"number": one["example"]}}, "score": one["score"]}
-        for one in FEEDBACK["feedback"]
+        {"vector": {"id": {"number": each["example"]}}, "score": each["score"]}
+        for each in FEEDBACK["feedback"]
     ]
     trees = {
         "bm25": text,
@@ -188,8 +188,8 @@ def test_grpc_results_match_rest(rest, db, v1):
         expected = rest("points/query", KINDS[kind])["result"]["points"]
         assert grpc_scores(result.points) == scores(expected), kind
     assert [hit.order_value.integer for hit in response.results[3].points[:4]] == [0, 1, 1, 2]
-    assert {one.query for one in response.explanations} == {3}
-    assert sum(one.matching_count for one in response.explanations) == 200
+    assert {each.query for each in response.explanations} == {3}
+    assert sum(each.matching_count for each in response.explanations) == 200
 
 
 def test_plain_search_over_grpc_applies_idf(rest, db, v1):

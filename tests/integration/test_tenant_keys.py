@@ -24,7 +24,7 @@ def point(number, tenant):
 
 
 class Collection:
-    """A new collection, as the manager and the tenant "acme" see it."""
+    """A new collection, with clients for the manager and for the tenant "acme"."""
 
     def __init__(self, manager, ids):
         self.name = f"shared{next(NUMBERS)}"
@@ -56,7 +56,7 @@ class Collection:
 
 
 @pytest.fixture(scope="module")
-def alone(manager):
+def single_tenant(manager):
     return Collection(manager, OWN)
 
 
@@ -104,8 +104,8 @@ READS = [
 
 
 @pytest.mark.parametrize(("status", "method", "path", "body"), READS)
-def test_reads_do_not_depend_on_other_tenants(alone, shared, status, method, path, body):
-    expected = without_versions(alone.send(method, path, body))
+def test_reads_do_not_depend_on_other_tenants(single_tenant, shared, status, method, path, body):
+    expected = without_versions(single_tenant.send(method, path, body))
     assert expected[0] == status
     assert without_versions(shared.send(method, path, body)) == expected
 
@@ -170,7 +170,7 @@ def test_points_cannot_leave_their_tenant(manager):
     assert collection.stored([1])[0]["payload"] == {"tenant": "acme"}
 
 
-def test_write_by_id_spares_a_point_that_changes_owner_meanwhile(manager):
+def test_write_by_id_skips_a_point_whose_tenant_changes_concurrently(manager):
     collection = Collection(manager, OWN)
     stop = threading.Event()
 

@@ -61,7 +61,7 @@ class Client(threading.Thread):
 
 
 class Writer(Client):
-    """Writes to its own id range, so it knows the final tenant of each point."""
+    """Writes to its own id range, so the final tenant of each point is predictable."""
 
     def __init__(self, server, number, stop):
         super().__init__(server, number, stop)
@@ -81,13 +81,13 @@ class Writer(Client):
             ]
         )()
 
-    def some_ids(self):
+    def random_ids(self):
         ids = range(self.number * POINTS_PER_WRITER, (self.number + 1) * POINTS_PER_WRITER)
         return self.random.sample(ids, 40)
 
     def store(self):
         """Inserts points, or overwrites them with a new vector and a random tenant."""
-        owners = {number: self.random.choice(TENANTS) for number in self.some_ids()}
+        owners = {number: self.random.choice(TENANTS) for number in self.random_ids()}
         self.call(
             "PUT",
             "/points",
@@ -101,7 +101,7 @@ class Writer(Client):
         self.tenants.update(owners)
 
     def reassign(self):
-        ids = [number for number in self.some_ids() if number in self.tenants]
+        ids = [number for number in self.random_ids() if number in self.tenants]
         owner = self.random.choice(TENANTS)
         if ids:
             self.call(
@@ -125,15 +125,15 @@ class Writer(Client):
         }
 
     def delete(self):
-        ids = self.some_ids()
+        ids = self.random_ids()
         self.call("POST", "/points/delete", {"points": ids})
         for number in ids:
             self.tenants.pop(number, None)
 
     def delete_all(self):
-        gone = self.random.choice(TENANTS)
-        self.call("POST", "/points/delete", {"filter": tenant_filter(gone, writer=self.number)})
-        self.tenants = {n: owner for n, owner in self.tenants.items() if owner != gone}
+        tenant = self.random.choice(TENANTS)
+        self.call("POST", "/points/delete", {"filter": tenant_filter(tenant, writer=self.number)})
+        self.tenants = {n: owner for n, owner in self.tenants.items() if owner != tenant}
 
 
 class Reader(Client):

@@ -95,7 +95,7 @@ class Release:
         return by_pod
 
     def replace_pod(self, pod):
-        """Deletes a StatefulSet's pod and waits until its successor is ready, and no longer."""
+        """Deletes a StatefulSet's pod and returns as soon as its replacement is ready."""
         self.kubectl("delete", "pod", pod)
         ready = '--output=jsonpath={.status.conditions[?(@.type=="Ready")].status}'
         wait_for(
@@ -129,7 +129,7 @@ class Release:
 
 
 class Client:
-    """One keep-alive connection, reopened when the server asks for that."""
+    """One keep-alive connection, reopened after a "Connection: close" response."""
 
     def __init__(self, endpoint):
         self.url = urllib.parse.urlsplit(endpoint.url)

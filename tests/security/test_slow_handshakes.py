@@ -39,7 +39,7 @@ def test_starting_node_does_not_pile_up_connections_to_a_slow_peer(binary, files
         assert is_closed_by_peer(first)
 
 
-def test_client_that_has_given_up_costs_no_handshake(tls_server):
+def test_handshake_is_skipped_for_a_disconnected_client(tls_server):
     hello = ssl.MemoryBIO()
     client = ssl.create_default_context().wrap_bio(ssl.MemoryBIO(), hello, server_hostname="a")
     with contextlib.suppress(ssl.SSLWantReadError):

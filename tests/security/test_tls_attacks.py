@@ -1,4 +1,4 @@
-"""Hostile and misconfigured clients get a clear error, while other clients keep being served."""
+"""Malicious and misconfigured clients get a clear error, while other clients are still served."""
 
 import contextlib
 import http.client
@@ -81,7 +81,7 @@ def test_api_key_and_node_certificate_do_not_replace_each_other(tls_server, file
     assert code_of("grpc", listing, node, []) == grpc.StatusCode.UNAUTHENTICATED
 
 
-def test_plaintext_rest_is_told_to_use_tls(tls_server, files):
+def test_plaintext_rest_gets_a_tls_required_error(tls_server, files):
     with contextlib.closing(http.client.HTTPConnection(tls_server.ports["http"])) as connection:
         connection.request("GET", "/collections", headers={"api-key": files.api_key})
         response = connection.getresponse()
@@ -89,13 +89,13 @@ def test_plaintext_rest_is_told_to_use_tls(tls_server, files):
 
 
 @pytest.mark.parametrize("port", ["grpc", "internal"])
-def test_plaintext_grpc_is_told_to_use_tls(tls_server, port):
+def test_plaintext_grpc_gets_a_tls_required_error(tls_server, port):
     with grpc.insecure_channel(tls_server.ports[port]) as channel:
         with pytest.raises(grpc.RpcError, match="this port requires TLS"):
             channel.unary_unary(HEALTH)(b"", timeout=30)
 
 
-def test_commands_speak_tls(tls_server, files, foreign, run, vectors):
+def test_commands_use_tls(tls_server, files, foreign, run, vectors):
     status = ["admin", "status", "--server", tls_server.grpc_address, "--api-key", files.api_key]
     assert run(*status, "--ca-cert", files.ca_cert).returncode == 0
     for flags, error in [

@@ -48,7 +48,7 @@ def reloading(servers, *kinds):
 
 
 def rotate_ca(servers, files, new):
-    """Moves `servers`, which use the Credentials `files`, to `new` as the security guide says."""
+    """Moves `servers`, which use the Credentials `files`, to `new` as in the security guide."""
     with reloading(servers, "node"):
         replace(files.ca_cert, files.ca_cert.read_text() + new.ca_cert.read_text())
     with reloading(servers, "node", "client"):

@@ -16,7 +16,7 @@ import pytest
 
 from vectron_tools import local_cluster
 
-HOLD_BACK = ["--cluster-version-max", "1"]
+PIN_VERSION = ["--cluster-version-max", "1"]
 GATED_ROUTE = "/collections/aliases?force=true"  # needs cluster version 2
 CREATE_ALIAS = {"actions": [{"create_alias": {"collection_name": "docs", "alias_name": "live"}}]}
 EXIT_BAD_DATA = 4
@@ -43,7 +43,7 @@ def versions(node):
 class Load:
     """One client per node writes new points and finds each with a filter on another node.
 
-    Clients avoid the node that is being restarted, as a load balancer would, and never retry.
+    Clients exclude the node that is being restarted, as a load balancer would, and never retry.
     """
 
     def __init__(self, nodes):
@@ -64,7 +64,7 @@ class Load:
         for client in self._clients:
             client.result()
 
-    def avoid(self, node):
+    def exclude(self, node):
         """Returns once no request uses `node`. None puts all nodes back into service."""
         self._in_service = [each for each in self._nodes if each is not node]
         for lock in self._busy:
@@ -109,20 +109,20 @@ def old_binary(binary):
 
 @pytest.fixture
 def old_cluster(old_binary, tmp_path):
-    cluster = local_cluster.Cluster(old_binary, tmp_path / "cluster", HOLD_BACK)
+    cluster = local_cluster.Cluster(old_binary, tmp_path / "cluster", PIN_VERSION)
     try:
         yield cluster.up(3)
     finally:
         cluster.delete()
 
 
-def install(node, binary, hold_back):
+def install(node, binary, pin_version):
     """Sets the binary and the flag for the node's next start."""
     node.binary = binary
-    if node.args[-len(HOLD_BACK) :] == HOLD_BACK:
-        del node.args[-len(HOLD_BACK) :]
-    if hold_back:
-        node.args += HOLD_BACK
+    if node.args[-len(PIN_VERSION) :] == PIN_VERSION:
+        del node.args[-len(PIN_VERSION) :]
+    if pin_version:
+        node.args += PIN_VERSION
 
 
 def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_path):
@@ -134,20 +134,20 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
 
     with Load(cluster.nodes) as load:
 
-        def restart(node, program, hold_back):
-            load.avoid(node)
+        def restart(node, program, pin_version):
+            load.exclude(node)
             assert node.stop() == 0
             load.wait_for_progress()
-            install(node, program, hold_back)
+            install(node, program, pin_version)
             node.start()
             cluster.wait_healthy()
-            load.avoid(None)
+            load.exclude(None)
             load.wait_for_progress()
 
         assert versions(first) == (1, [1, 1, 1])
-        restart(first, binary, hold_back=False)
+        restart(first, binary, pin_version=False)
         newest = int(gauge(first, "vectron_cluster_version_max"))
-        restart(second, binary, hold_back=False)
+        restart(second, binary, pin_version=False)
         assert versions(first) == (1, [1, newest, newest])
 
         # Not even an upgraded node accepts the feature yet.
@@ -155,12 +155,12 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
         assert status == 400, response
         assert "requires cluster version 2" in response["status"]["error"]
 
-        # Once the first node is rolled back, it alone holds the version back.
-        restart(first, old_binary, hold_back=True)
-        restart(third, binary, hold_back=False)
+        # Once the first node is rolled back, it alone blocks the version upgrade.
+        restart(first, old_binary, pin_version=True)
+        restart(third, binary, pin_version=False)
         assert versions(third) == (1, [1, newest, newest])
 
-        restart(first, binary, hold_back=False)
+        restart(first, binary, pin_version=False)
         assert versions(third) == (newest, [newest] * 3)
         status, response = first.http("POST", GATED_ROUTE, CREATE_ALIAS)
         assert status == 200, response
@@ -173,16 +173,16 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
     # The old release can neither open an upgraded data directory nor join.
     refusal = f"incompatible versions: the cluster is at version {newest}, but this node supports 1"
     assert third.stop() == 0
-    install(third, old_binary, hold_back=True)
+    install(third, old_binary, pin_version=True)
     third.spawn()
     assert third.wait_exit() == EXIT_BAD_DATA
     assert f"{third.data_dir}: {refusal}" in third.log_tail()
-    install(third, binary, hold_back=False)
+    install(third, binary, pin_version=False)
     third.start()
     ports = [f"--{name}-listen=127.0.0.1:0" for name in ("http", "grpc", "internal")]
     for roles in ("worker", "gateway"):
         join = ["--join", first.internal_address, "--roles", roles, "--data-dir", tmp_path / roles]
-        rejected = run("serve", *ports, *join, *HOLD_BACK)
+        rejected = run("serve", *ports, *join, *PIN_VERSION)
         assert rejected.returncode == EXIT_REJECTED
         assert f"the cluster is at version {newest}" in rejected.stderr, rejected.stderr
 

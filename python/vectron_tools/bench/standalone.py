@@ -311,7 +311,8 @@ class Bench:
         samples = result["rounds"]
         for key in samples[0]:
             result[key] = statistics.median(sample[key] for sample in samples)
-        # Derive these per round, because the medians of the parts need not add up.
+        # The "more" keys are the server's overhead over a baseline, in microseconds. Derive them
+        # per round, because the medians of the parts need not add up.
         for name, derive in (
             ("more", lambda sample: sample["search"] - sample["empty_rpc"] - sample["in_process"]),
             (
