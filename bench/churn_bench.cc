@@ -331,7 +331,7 @@ int main(int argc, char** argv) {
   app.add_option("--threads", arguments.threads,
                  "background threads for graph construction and consolidation")
       ->check(CLI::Range(0, 1024));
-  app.add_option("--ef", arguments.ef, "search beam width");
+  app.add_option("--ef", arguments.ef, "HNSW ef for searches");
   app.add_option("--replacement-us-max", arguments.replacement_us_max,
                  "limit on the CPU time per replacement, averaged over a round");
   app.add_option("--pending-max", arguments.pending_max,

@@ -23,34 +23,34 @@ Contender BuildVectron(const BuildOptions& options, const DataSet& data,
   VECTRON_CHECK_OK(created);
   const std::shared_ptr<index::VectorIndex> built = std::move(created).value();
 
-  Contender subject{.name = "vectron"};
+  Contender result{.name = "vectron"};
   const double start = Seconds(options.clock_type);
   for (size_t i = 0; i < data.count(); ++i) {
     VECTRON_CHECK_OK(built->Put({data.Row(i), data.dimension}, i));
   }
-  subject.put_seconds = Seconds(options.clock_type) - start;
+  result.put_seconds = Seconds(options.clock_type) - start;
   RunInParallel("build", options.threads, [&](int) {
     while (built->LinkPending(64) > 0) {
     }
   });
-  subject.build_seconds = Seconds(options.clock_type) - start;
+  result.build_seconds = Seconds(options.clock_type) - start;
   const index::IndexStats stats = built->Stats();
   const auto count = static_cast<double>(data.count());
-  subject.bytes_per_vector = static_cast<double>(stats.memory_bytes) / count;
-  subject.hot_bytes_per_vector = static_cast<double>(stats.memory_bytes - stats.cold_bytes) / count;
+  result.bytes_per_vector = static_cast<double>(stats.memory_bytes) / count;
+  result.hot_bytes_per_vector = static_cast<double>(stats.memory_bytes - stats.cold_bytes) / count;
 
   const auto search = std::make_shared<index::SearchOptions>();
   search->k = data.k;
-  subject.set_ef = [search](uint32_t ef) { search->ef = ef; };
-  subject.search = [built, search, dimension = data.dimension](const float* query,
-                                                               std::vector<uint32_t>* labels) {
+  result.set_ef = [search](uint32_t ef) { search->ef = ef; };
+  result.search = [built, search, dimension = data.dimension](const float* query,
+                                                              std::vector<uint32_t>* labels) {
     const auto hits = built->Search({query, dimension}, *search);
     VECTRON_CHECK_OK(hits);
     labels->clear();
     for (const index::Hit& hit : *hits) labels->push_back(static_cast<uint32_t>(hit.label));
   };
   *index = built;
-  return subject;
+  return result;
 }
 
 Contender BuildHnswlib(const BuildOptions& options, const DataSet& data) {
@@ -78,8 +78,8 @@ Contender BuildHnswlib(const BuildOptions& options, const DataSet& data) {
 }
 
 double QpsAt(const Contender& contender, double recall) {
-  const Point* before = nullptr;
-  for (const Point& point : contender.points) {
+  const SweepPoint* before = nullptr;
+  for (const SweepPoint& point : contender.points) {
     if (point.recall >= recall) {
       if (before == nullptr || point.recall == before->recall) return point.qps;
       const double part = (recall - before->recall) / (point.recall - before->recall);

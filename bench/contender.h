@@ -13,7 +13,7 @@
 
 namespace vectron::bench {
 
-struct Point {
+struct SweepPoint {
   uint32_t ef = 0;
   double recall = 0;
   double qps = 0;  // Single-threaded, median over the rounds.
@@ -29,9 +29,9 @@ struct RecallSample {
 // Throughput scaling from one search thread to several.
 struct ThreadScaling {
   uint32_t ef = 0;
-  double one_qps = 0;
-  double many_qps = 0;  // Total over all threads.
-  double ratio = 0;     // Median of the per-round ratios.
+  double single_thread_qps = 0;
+  double multi_thread_qps = 0;  // Total over all threads.
+  double ratio = 0;             // Median of the per-round ratios.
 };
 
 struct BuildOptions {
@@ -57,8 +57,8 @@ struct Contender {
   std::function<void(uint32_t ef)> set_ef;
   // Returns the labels of the k nearest vectors in any order. Thread-safe.
   std::function<void(const float* query, std::vector<uint32_t>* labels)> search;
-  std::vector<Point> points;
-  std::vector<RecallSample> found;
+  std::vector<SweepPoint> points;
+  std::vector<RecallSample> recall_samples;
   ThreadScaling threads;
 };
 

@@ -113,7 +113,7 @@ StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t quer
   return data;
 }
 
-void FindTruth(const index::VectorIndex& index, DataSet* data) {
+void ComputeGroundTruth(const index::VectorIndex& index, DataSet* data) {
   index::SearchOptions search;
   search.k = data->k;
   search.exact = true;

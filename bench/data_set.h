@@ -54,10 +54,10 @@ StatusOr<DataSet> ReadDataSet(const DataSetFiles& files, Metric metric);
 StatusOr<DataSet> MakeDataSet(const std::string& kind, size_t count, size_t query_count,
                               uint64_t seed);
 
-// Both functions run exact searches on `index`, whose labels must be row numbers. FindTruth
-// computes the ground truth. FindOutliers samples a few thousand vectors and picks those with the
-// most distant nearest neighbor; it does nothing for the dot product.
-void FindTruth(const index::VectorIndex& index, DataSet* data);
+// Both functions run exact searches on `index`, whose labels must be row numbers.
+// ComputeGroundTruth computes the ground truth. FindOutliers samples a few thousand vectors and
+// picks those with the most distant nearest neighbor; it does nothing for the dot product.
+void ComputeGroundTruth(const index::VectorIndex& index, DataSet* data);
 void FindOutliers(const index::VectorIndex& index, DataSet* data);
 
 // Returns the number of `labels` that are true neighbors.

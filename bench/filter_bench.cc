@@ -191,9 +191,9 @@ bool Report(MatchLayout layout, double selectivity, const Outcomes& outcomes) {
     }
   }
   const double ratio = outcomes[kChosen].microseconds / best;
-  const bool found = outcomes[kChosen].recall >= kRecallMin;
-  const bool passed = found && ratio <= kRatioMax;
-  fmt::print(" {:>6.2f}x  {}\n", ratio, passed ? "ok" : found ? "SLOW" : "RECALL");
+  const bool recall_ok = outcomes[kChosen].recall >= kRecallMin;
+  const bool passed = recall_ok && ratio <= kRatioMax;
+  fmt::print(" {:>6.2f}x  {}\n", ratio, passed ? "ok" : recall_ok ? "SLOW" : "RECALL");
   std::fflush(stdout);
   return passed;
 }
@@ -245,7 +245,7 @@ int main(int argc, char** argv) {
       ->check(CLI::Range(1, 1024));
   app.add_option("--passes", arguments.passes, "runs per query and plan; the fastest is used")
       ->check(CLI::Range(1, 1000));
-  app.add_option("--ef", arguments.ef, "search beam width");
+  app.add_option("--ef", arguments.ef, "HNSW ef for searches");
   app.add_option("--selectivity", arguments.selectivities,
                  "fractions of the vectors that match the filter");
   app.add_flag("--predicate", arguments.predicate,

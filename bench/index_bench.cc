@@ -58,8 +58,8 @@ constexpr uint32_t kReportedEfs[] = {100, 512};
 constexpr size_t kSyntheticQueryCount = 1000;
 // Thread scaling is measured at the lowest ef that reaches this recall.
 constexpr double kScalingRecall = 0.95;
-// The speed of a shared machine fluctuates on a shorter time scale, so both sides of the ratio see
-// fast and slow periods.
+// Duration of one throughput measurement. It is long enough to average out speed fluctuations on a
+// shared machine.
 constexpr double kScalingSeconds = 1;
 constexpr int kScalingRounds = 9;
 
@@ -133,7 +133,7 @@ void MeasureRecall(const DataSet& data, std::vector<Contender>* contenders) {
       contender.set_ef(ef);
       std::vector<std::vector<uint32_t>> found(data.query_count());
       for (size_t i = 0; i < found.size(); ++i) contender.search(data.Query(i), &found[i]);
-      contender.found.push_back(
+      contender.recall_samples.push_back(
           {ef, RecallOf(found, bounds, data), OutlierRecall(data, contender)});
     }
   }
@@ -169,7 +169,7 @@ void MeasureThreadScaling(const Arguments& arguments, const DataSet& data,
   std::vector<std::vector<double>> many(contenders->size());
   std::vector<std::vector<double>> ratio(contenders->size());
   for (Contender& contender : *contenders) {
-    for (const Point& point : contender.points) {
+    for (const SweepPoint& point : contender.points) {
       contender.threads.ef = point.ef;
       if (point.recall >= kScalingRecall) break;
     }
@@ -183,10 +183,10 @@ void MeasureThreadScaling(const Arguments& arguments, const DataSet& data,
     }
   }
   for (size_t c = 0; c < contenders->size(); ++c) {
-    ThreadScaling& gain = (*contenders)[c].threads;
-    gain.one_qps = Median(one[c]);
-    gain.many_qps = Median(many[c]);
-    gain.ratio = Median(ratio[c]);
+    ThreadScaling& scaling = (*contenders)[c].threads;
+    scaling.single_thread_qps = Median(one[c]);
+    scaling.multi_thread_qps = Median(many[c]);
+    scaling.ratio = Median(ratio[c]);
   }
 }
 
@@ -265,7 +265,7 @@ StatusOr<IndexReport> Measure(const Arguments& arguments, const Source& source) 
     fmt::print("hnswlib built in {:.2f} s\n", report.contenders[1].build_seconds);
     std::fflush(stdout);
   }
-  if (data.truth.empty()) FindTruth(*vectron_index, &data);
+  if (data.truth.empty()) ComputeGroundTruth(*vectron_index, &data);
   if (data.outliers.empty()) FindOutliers(*vectron_index, &data);
   Sweep(arguments, data, &report.contenders);
   MeasureRecall(data, &report.contenders);
@@ -340,8 +340,7 @@ int main(int argc, char** argv) {
       ->check(CLI::Range(1, 1024));
   app.add_option("--m", arguments.build.m, "HNSW M (edges per graph node)")
       ->check(CLI::Range(vectron::index::kMMin, vectron::index::kMMax));
-  app.add_option("--ef-construction", arguments.build.ef_construction,
-                 "beam width during graph construction")
+  app.add_option("--ef-construction", arguments.build.ef_construction, "HNSW ef_construction")
       ->check(CLI::Range(1u, vectron::index::kEfConstructionMax));
   app.add_flag(
       "--scan-small", arguments.build.scans_small,

@@ -14,33 +14,34 @@ constexpr double kRecalls[] = {0.90, 0.95, 0.99};
 // The recall of both contenders at the same ef.
 struct EqualEfRecall {
   uint32_t ef = 0;
-  double subject = 0;
+  double candidate = 0;
   double baseline = 0;
 };
 
 std::vector<EqualEfRecall> EqualEfRecalls(const IndexReport& report) {
-  std::vector<EqualEfRecall> beams;
-  if (report.contenders.size() < 2) return beams;
-  for (const Point& subject : report.contenders[0].points) {
-    for (const Point& baseline : report.contenders[1].points) {
-      if (subject.ef == baseline.ef) beams.push_back({subject.ef, subject.recall, baseline.recall});
+  std::vector<EqualEfRecall> rows;
+  if (report.contenders.size() < 2) return rows;
+  for (const SweepPoint& candidate : report.contenders[0].points) {
+    for (const SweepPoint& baseline : report.contenders[1].points) {
+      if (candidate.ef == baseline.ef)
+        rows.push_back({candidate.ef, candidate.recall, baseline.recall});
     }
   }
-  return beams;
+  return rows;
 }
 
 // Returns the minimum of Vectron's recall minus hnswlib's, or NaN if they have no ef in common.
-double MinRecallDifference(const std::vector<EqualEfRecall>& beams) {
+double MinRecallDifference(const std::vector<EqualEfRecall>& rows) {
   double min_difference = std::nan("");
-  for (const EqualEfRecall& beam : beams)
-    min_difference = std::fmin(min_difference, beam.subject - beam.baseline);
+  for (const EqualEfRecall& row : rows)
+    min_difference = std::fmin(min_difference, row.candidate - row.baseline);
   return min_difference;
 }
 
 void PrintPoints(const IndexReport& report) {
   for (const Contender& contender : report.contenders) {
     fmt::print("\n{}\n  {:>5} {:>8} {:>9}\n", contender.name, "ef", "recall", "QPS");
-    for (const Point& point : contender.points) {
+    for (const SweepPoint& point : contender.points) {
       fmt::print("  {:>5} {:>8.4f} {:>9.0f}\n", point.ef, point.recall, point.qps);
     }
   }
@@ -48,7 +49,7 @@ void PrintPoints(const IndexReport& report) {
 
 void PrintRecallSamples(const IndexReport& report) {
   for (const Contender& contender : report.contenders) {
-    for (const RecallSample& found : contender.found) {
+    for (const RecallSample& found : contender.recall_samples) {
       fmt::print("{} at ef {}: recall {:.4f}", contender.name, found.ef, found.recall);
       if (!std::isnan(found.outliers)) fmt::print(", outlier recall {:.3f}", found.outliers);
       fmt::print("\n");
@@ -57,13 +58,13 @@ void PrintRecallSamples(const IndexReport& report) {
 }
 
 void PrintEqualEfRecalls(const IndexReport& report) {
-  const std::vector<EqualEfRecall> beams = EqualEfRecalls(report);
-  if (beams.empty()) return;
+  const std::vector<EqualEfRecall> rows = EqualEfRecalls(report);
+  if (rows.empty()) return;
   fmt::print("\nrecall at equal ef\n  {:>5} {:>8} {:>8} {:>11}\n", "ef", "vectron", "hnswlib",
              "difference");
-  for (const EqualEfRecall& beam : beams) {
-    fmt::print("  {:>5} {:>8.4f} {:>8.4f} {:>+11.4f}\n", beam.ef, beam.subject, beam.baseline,
-               beam.subject - beam.baseline);
+  for (const EqualEfRecall& row : rows) {
+    fmt::print("  {:>5} {:>8.4f} {:>8.4f} {:>+11.4f}\n", row.ef, row.candidate, row.baseline,
+               row.candidate - row.baseline);
   }
 }
 
@@ -71,34 +72,35 @@ std::string Number(double value) {
   return std::isfinite(value) ? fmt::format("{:.6g}", value) : "null";
 }
 
-std::string ThreadsJson(const ThreadScaling& gain) {
-  return fmt::format("{{\"ef\": {}, \"qps_on_one\": {}, \"qps\": {}, \"ratio\": {}}}", gain.ef,
-                     Number(gain.one_qps), Number(gain.many_qps), Number(gain.ratio));
+std::string ThreadsJson(const ThreadScaling& scaling) {
+  return fmt::format("{{\"ef\": {}, \"qps_on_one\": {}, \"qps\": {}, \"ratio\": {}}}", scaling.ef,
+                     Number(scaling.single_thread_qps), Number(scaling.multi_thread_qps),
+                     Number(scaling.ratio));
 }
 
 std::string RatioJson(const IndexReport& report) {
   std::string text = "{";
-  const Contender& subject = report.contenders[0];
+  const Contender& candidate = report.contenders[0];
   if (report.contenders.size() == 2) {
     const Contender& baseline = report.contenders[1];
     for (const double recall : kRecalls) {
       text += fmt::format("\"qps_at_{:.2f}\": {}, ", recall,
-                          Number(QpsAt(subject, recall) / QpsAt(baseline, recall)));
+                          Number(QpsAt(candidate, recall) / QpsAt(baseline, recall)));
     }
     text += fmt::format("\"build\": {}, \"bytes_per_vector\": {}, ",
-                        Number(baseline.build_seconds / subject.build_seconds),
-                        Number(subject.bytes_per_vector / baseline.bytes_per_vector));
+                        Number(baseline.build_seconds / candidate.build_seconds),
+                        Number(candidate.bytes_per_vector / baseline.bytes_per_vector));
   }
-  return text + fmt::format("\"threads\": {}}}", Number(subject.threads.ratio));
+  return text + fmt::format("\"threads\": {}}}", Number(candidate.threads.ratio));
 }
 
-std::string EqualEfRecallsJson(const std::vector<EqualEfRecall>& beams) {
+std::string EqualEfRecallsJson(const std::vector<EqualEfRecall>& rows) {
   std::string text =
-      fmt::format("{{\"least_difference\": {}, \"points\": [", Number(MinRecallDifference(beams)));
-  for (size_t i = 0; i < beams.size(); ++i) {
+      fmt::format("{{\"least_difference\": {}, \"points\": [", Number(MinRecallDifference(rows)));
+  for (size_t i = 0; i < rows.size(); ++i) {
     text +=
         fmt::format("{}\n    {{\"ef\": {}, \"vectron\": {}, \"hnswlib\": {}}}", i > 0 ? "," : "",
-                    beams[i].ef, Number(beams[i].subject), Number(beams[i].baseline));
+                    rows[i].ef, Number(rows[i].candidate), Number(rows[i].baseline));
   }
   return text + "]}";
 }
@@ -110,13 +112,13 @@ std::string ContenderJson(const Contender& contender) {
       Number(contender.build_seconds), Number(contender.bytes_per_vector),
       Number(contender.hot_bytes_per_vector), ThreadsJson(contender.threads));
   for (size_t i = 0; i < contender.points.size(); ++i) {
-    const Point& point = contender.points[i];
+    const SweepPoint& point = contender.points[i];
     text += fmt::format("{}\n    {{\"ef\": {}, \"recall\": {}, \"qps\": {}}}", i > 0 ? "," : "",
                         point.ef, Number(point.recall), Number(point.qps));
   }
   text += "], \"found\": [";
-  for (size_t i = 0; i < contender.found.size(); ++i) {
-    const RecallSample& found = contender.found[i];
+  for (size_t i = 0; i < contender.recall_samples.size(); ++i) {
+    const RecallSample& found = contender.recall_samples[i];
     text += fmt::format("{}\n    {{\"ef\": {}, \"recall\": {}, \"far\": {}}}", i > 0 ? "," : "",
                         found.ef, Number(found.recall), Number(found.outliers));
   }
@@ -160,12 +162,12 @@ void PrintTables(const IndexReport& report) {
   fmt::print("\n{:<24}", "");
   for (const Contender& contender : contenders) fmt::print("{:>12}", contender.name);
   if (contenders.size() == 2) fmt::print("{:>9}", "ratio");
-  const auto line = [&](const std::string& name, const std::function<double(const Contender&)>& of,
+  const auto line = [&](const std::string& name, const std::function<double(const Contender&)>& get,
                         int digits, bool inverse) {
     fmt::print("\n{:<24}", name);
-    for (const Contender& contender : contenders) fmt::print("{:>12.{}f}", of(contender), digits);
+    for (const Contender& contender : contenders) fmt::print("{:>12.{}f}", get(contender), digits);
     if (contenders.size() < 2) return;
-    const double ratio = of(contenders[0]) / of(contenders[1]);
+    const double ratio = get(contenders[0]) / get(contenders[1]);
     fmt::print("{:>8.2f}x", inverse ? 1 / ratio : ratio);
   };
   for (const double recall : kRecalls) {
@@ -174,16 +176,15 @@ void PrintTables(const IndexReport& report) {
         [&](const Contender& contender) { return QpsAt(contender, recall); }, 0, false);
   }
   line(
-      "build seconds", [](const Contender& of) { return of.build_seconds; }, 2, true);
+      "build seconds", [](const Contender& c) { return c.build_seconds; }, 2, true);
   line(
-      "bytes per vector", [](const Contender& of) { return of.bytes_per_vector; }, 0, false);
+      "bytes per vector", [](const Contender& c) { return c.bytes_per_vector; }, 0, false);
   line(
-      "hot bytes per vector", [](const Contender& of) { return of.hot_bytes_per_vector; }, 0,
-      false);
+      "hot bytes per vector", [](const Contender& c) { return c.hot_bytes_per_vector; }, 0, false);
   if (report.search_threads > 1) {
     line(
         fmt::format("QPS ratio, {} threads/1", report.search_threads),
-        [](const Contender& of) { return of.threads.ratio; }, 2, false);
+        [](const Contender& c) { return c.threads.ratio; }, 2, false);
   }
   fmt::print("\n");
   if (contenders.size() == 2) {
@@ -198,7 +199,7 @@ void PrintTables(const IndexReport& report) {
 void PrintSummary(const std::vector<IndexReport>& reports) {
   fmt::print("{:<20} {:>9} {:>4}", "recall", "vectors", "k");
   for (const Contender& contender : reports[0].contenders) {
-    for (const RecallSample& found : contender.found) {
+    for (const RecallSample& found : contender.recall_samples) {
       fmt::print(" {:>12} {:>6}", fmt::format("{} {}", contender.name, found.ef), "far");
     }
   }
@@ -206,7 +207,7 @@ void PrintSummary(const std::vector<IndexReport>& reports) {
   for (const IndexReport& report : reports) {
     fmt::print("{:<20} {:>9} {:>4}", report.name, report.vectors, report.k);
     for (const Contender& contender : report.contenders) {
-      for (const RecallSample& found : contender.found) {
+      for (const RecallSample& found : contender.recall_samples) {
         fmt::print(" {:>12.4f} {:>6}", found.recall,
                    std::isnan(found.outliers) ? "" : fmt::format("{:.3f}", found.outliers));
       }

@@ -52,9 +52,10 @@ double MeasureClock() {
   return (Seconds(ClockType::kThread) - start) / kClockReads;
 }
 
-class Searches {
+class SearchRunner {
  public:
-  Searches(const DataSet& data, const Contender& contender) : data_(data), contender_(contender) {}
+  SearchRunner(const DataSet& data, const Contender& contender)
+      : data_(data), contender_(contender) {}
 
   // Runs `count` searches, continuing from the last pass's query, and prints the result.
   void Pass(uint32_t ef, size_t count, std::chrono::microseconds pause) {
@@ -125,7 +126,7 @@ Status Run(char** argv) {
 
   // Avoid the default timer slack, which lengthens each pause by 50 us.
   prctl(PR_SET_TIMERSLACK, 1);
-  Searches searches(data, contender);
+  SearchRunner searches(data, contender);
   uint32_t ef = 0;
   size_t count = 0;
   uint64_t pause_us = 0;

@@ -28,7 +28,7 @@ namespace {
 using cluster::SearchRequest;
 using cluster::SearchResponse;
 
-class IdleWorker final : public cluster::WorkerApi {
+class NoopWorker final : public cluster::WorkerApi {
  public:
   void Write(cluster::WriteRequest request, Callback<WriteResult> done) override {
     done(WriteResult{LogIndex(1), std::get<UpsertPoints>(request.op).points.size()});
@@ -71,17 +71,17 @@ class EmptyService final : public net::Service {
   }
 };
 
-// Runs the server until the process is killed. Writes its address to the file descriptor `to`.
-[[noreturn]] void Serve(int to) {
+// Runs the server until the process is killed. Writes its address to `fd`.
+[[noreturn]] void Serve(int fd) {
   EmptyService empty;
   const cluster::HelloService hello{cluster::ProcessHello()};
   cluster::WorkerService service(&hello);
-  IdleWorker worker;
+  NoopWorker worker;
   service.Attach(&worker);
   auto server = net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {&empty, &service});
   VECTRON_CHECK_OK(server);
   const std::string address = (*server)->address() + "\n";
-  VECTRON_CHECK(write(to, address.data(), address.size()) > 0);
+  VECTRON_CHECK(write(fd, address.data(), address.size()) > 0);
   for (;;) pause();
 }
 

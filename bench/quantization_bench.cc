@@ -90,7 +90,7 @@ Status Measure(Quantization quantization, uint32_t ef, DataSet* data) {
   }
   const double build_seconds = CpuSeconds() - start;
   const index::IndexStats stats = index->Stats();
-  if (data->truth.empty()) FindTruth(*index, data);
+  if (data->truth.empty()) ComputeGroundTruth(*index, data);
   VECTRON_ASSIGN_OR_RETURN(const std::string searches, MeasureSearches(*index, *data, ef));
   fmt::print(R"({{"quantization":"{}","code_bytes":{},"hot_bytes":{},"build_s":{:.1f},)"
              R"("fallback_rate":{:.3f},{},{}}})"
@@ -143,7 +143,7 @@ int main(int argc, char** argv) {
       ->needs(count, query_count);
   app.add_option("--metric", arguments.metric, "metric of the files: cosine, l2 or dot");
   app.add_option("--quantization", arguments.quantizations, "quantizations to measure");
-  app.add_option("--ef", arguments.ef, "beam width");
+  app.add_option("--ef", arguments.ef, "HNSW ef for searches");
   CLI11_PARSE(app, argc, argv);
   const vectron::Status status = vectron::bench::Run(arguments);
   if (!status.ok()) fmt::print(stderr, "{}\n", std::string(status.message()));

@@ -6,7 +6,7 @@
 namespace vectron::bench {
 
 // Implements vectron.v1's Search directly on one index, without collections, shards, consistency,
-// limits or metrics. Its cost is a lower bound for any server built on `rpc`.
+// limits or metrics. Its cost is a lower bound for any server built on net::GrpcServer.
 class SearchService final : public net::Service {
  public:
   // `index` must outlive this object.

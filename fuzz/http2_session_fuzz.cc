@@ -29,8 +29,8 @@ struct Call {
 
   Http2Stream stream;
   std::string message;
-  bool reads = false;
-  bool writes = false;
+  bool is_reading = false;
+  bool is_writing = false;
   bool input_ended = false;
   bool finished = false;
   bool closed = false;
@@ -42,7 +42,7 @@ class Server {
     session_.Close();
     Serve();
     for (const auto& call : calls_) {
-      VECTRON_CHECK(call->closed && call->finished && !call->reads && !call->writes);
+      VECTRON_CHECK(call->closed && call->finished && !call->is_reading && !call->is_writing);
     }
     VECTRON_CHECK(received_bytes_.load() == 0);
   }
@@ -71,20 +71,20 @@ class Server {
         VECTRON_CHECK(!call->closed);
         return Read(call);
       case CallEvent::Kind::kRead:
-        VECTRON_CHECK(std::exchange(call->reads, false));
+        VECTRON_CHECK(std::exchange(call->is_reading, false));
         VECTRON_CHECK(call->message.size() <= kMessageBytesMax);
-        call->writes = true;
+        call->is_writing = true;
         return session_.Write(&call->stream, call->message);
       case CallEvent::Kind::kReadFailed:
-        VECTRON_CHECK(std::exchange(call->reads, false));
+        VECTRON_CHECK(std::exchange(call->is_reading, false));
         call->input_ended = true;
         break;
       case CallEvent::Kind::kWritten:
-        VECTRON_CHECK(std::exchange(call->writes, false));
+        VECTRON_CHECK(std::exchange(call->is_writing, false));
         if (!call->finished) Read(call);
         break;
       case CallEvent::Kind::kWriteFailed:
-        VECTRON_CHECK(std::exchange(call->writes, false));
+        VECTRON_CHECK(std::exchange(call->is_writing, false));
         break;
       case CallEvent::Kind::kClosed:
         VECTRON_CHECK(call->finished && !std::exchange(call->closed, true));
@@ -94,13 +94,13 @@ class Server {
         call->input_ended = true;
         break;
     }
-    if (!call->input_ended || call->writes || call->finished) return;
+    if (!call->input_ended || call->is_writing || call->finished) return;
     call->finished = true;
     session_.Finish(&call->stream, grpc::Status::OK);
   }
 
   void Read(Call* call) {
-    call->reads = true;
+    call->is_reading = true;
     session_.Read(&call->stream, &call->message);
   }
 

@@ -27,7 +27,7 @@ void Append(std::string_view bytes, std::string* out) {
   out->append(bytes);
 }
 
-std::string Stored(const SessionTable& table) {
+std::string Serialize(const SessionTable& table) {
   std::string out;
   for (const auto& change : table.Dump()) {
     Append(change.key, &out);
@@ -65,5 +65,5 @@ std::vector<std::string> FuzzSeeds() {
   table.Record({7, 1, 1}, LogIndex(10), std::string("one"), &changes);
   table.Record({7, 2, 1}, LogIndex(11), vectron::InvalidArgument("two"), &changes);
   table.Record({9, 1, 1}, LogIndex(12), std::string(), &changes);
-  return {std::string(), Stored(table)};
+  return {std::string(), Serialize(table)};
 }

@@ -20,7 +20,7 @@ std::string Encode(const vectron::shard::Command& command) {
              : vectron::shard::EncodeDescriptionCommand(command.header.description);
 }
 
-vectron::shard::DescriptionPtr SomeShard() {
+vectron::shard::DescriptionPtr SampleDescription() {
   vectron::shard::Description description;
   description.vectors = {{.name = "image", .dimension = 3}, {.dimension = 512}};
   description.range = {100, 200};
@@ -56,9 +56,9 @@ std::vector<std::string> FuzzSeeds() {
       EncodeCommand(vectron::OverwritePayload{{text}, "{}"}),
       EncodeCommand(vectron::DeletePayloadKeys{{number}, {"a", "b"}}),
       EncodeCommand(vectron::ClearPayload{{number, text}}),
-      vectron::shard::EncodeDescriptionCommand(SomeShard()),
+      vectron::shard::EncodeDescriptionCommand(SampleDescription()),
       EncodeCommand(vectron::ClearPayload{{number}},
-                    {.range_version = 3, .description = SomeShard()}),
+                    {.range_version = 3, .description = SampleDescription()}),
       vectron::shard::EncodeOutcome(1000),
   };
 }
