@@ -34,7 +34,7 @@ size_t FindUnprintable(std::string_view text) {
 }
 
 // Names appear in URLs, messages and tables, but never in file paths. They are compared bytewise,
-// without Unicode normalization. `what` is the subject of the error message.
+// without Unicode normalization. `what` names the field in the error message.
 Status ValidateName(std::string_view what, std::string_view name) {
   if (name.empty()) return InvalidArgument(fmt::format("{} must not be empty", what));
   if (name.size() > kCollectionNameBytesMax) {
@@ -229,7 +229,8 @@ VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired
   return current;
 }
 
-const VectorConfig* VectorNamed(const std::vector<VectorConfig>& vectors, std::string_view name) {
+const VectorConfig* FindVectorByName(const std::vector<VectorConfig>& vectors,
+                                     std::string_view name) {
   for (const VectorConfig& vector : vectors) {
     if (vector.name == name) return &vector;
   }
@@ -238,7 +239,7 @@ const VectorConfig* VectorNamed(const std::vector<VectorConfig>& vectors, std::s
 
 Status AddVector(VectorConfig vector, CollectionConfig* config) {
   VECTRON_RETURN_IF_ERROR(ValidateName("vector name", vector.name));
-  const VectorConfig* const existing = VectorNamed(config->vectors, vector.name);
+  const VectorConfig* const existing = FindVectorByName(config->vectors, vector.name);
   if (existing == nullptr) {
     config->vectors.push_back(std::move(vector));
     return OkStatus();

@@ -105,7 +105,8 @@ bool IsSameVectorSpace(const VectorConfig& a, const VectorConfig& b);
 // dense vectors have such settings.
 VectorConfig WithIndexSettings(VectorConfig current, const VectorConfig& desired);
 // Returns the vector with this name, or null.
-const VectorConfig* VectorNamed(const std::vector<VectorConfig>& vectors, std::string_view name);
+const VectorConfig* FindVectorByName(const std::vector<VectorConfig>& vectors,
+                                     std::string_view name);
 
 // The settings that a user specifies when creating a collection.
 struct CollectionConfig {

@@ -9,8 +9,7 @@ namespace vectron {
 inline constexpr size_t kPayloadDepthMax = 256;
 
 // Estimates of the memory that a replica needs to apply a write, beyond the bytes of the log entry:
-// for each point that it names, for each key or step of a path that it deletes, and for each sparse
-// index that no stored vector has yet.
+// per point written, per payload key or path step deleted, and per new sparse vector index.
 inline constexpr size_t kWritePointBytes = 512;
 inline constexpr size_t kDeletedKeyBytes = 512;
 inline constexpr size_t kSparseTermBytes = 192;
@@ -27,8 +26,8 @@ struct Limits {
   size_t response_bytes_max = 64 << 20;  // Payloads and vectors per response.
   size_t connections_max = 4'096;        // Per interface.
 
-  // Budgets (base/budget.h). A shard applies nothing else while it applies a write, so writes
-  // get much less work than reads.
+  // Budgets (base/budget.h). A shard applies nothing else while it applies a write, so writes get a
+  // much smaller work budget than reads.
   uint64_t read_work_max = 100'000'000'000;
   uint64_t write_work_max = 1'000'000'000;  // Per shard.
   size_t request_memory_bytes_max = 256 << 20;

@@ -16,7 +16,7 @@ Select SelectPaths(std::vector<PayloadPath> paths);
 // A selection that covers both arguments, with its vector names sorted. It may cover more.
 Select UnionOf(Select a, const Select& b);
 
-// Drops from `payload` (a JSON object, or "" for none) what `select` does not need. Array elements
+// Removes the unselected fields from `payload` (a JSON object, or "" for none). Array elements
 // keep their positions, so every selected path leads to the same values as before. Fails with
 // the error of this thread's budget.
 StatusOr<std::string> ProjectPayload(std::string_view payload, const Select& select);

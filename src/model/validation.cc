@@ -190,7 +190,8 @@ Status ValidateCount(std::string_view what, size_t count, size_t count_max) {
   return LimitExceeded(fmt::format("the number of {}", what), count, count_max);
 }
 
-// A committed write cannot be stopped, so what it costs per point must fit the budgets in advance.
+// A committed write cannot be aborted, so its per-point cost is checked against the budgets before
+// it is proposed.
 Status ValidateWriteSize(size_t point_count, const Limits& limits) {
   const uint64_t by_memory = limits.request_memory_bytes_max / kWritePointBytes;
   const uint64_t by_work = limits.write_work_max / work::kRecord;
@@ -229,7 +230,7 @@ Status Validate(const CollectionConfig&, const DeletePoints& op, const Limits& l
 }
 
 // The payload is written to every point, so a small request can cause a large write. The points'
-// existing payloads are known only to the shard, which counts them during apply.
+// existing payloads are available only on the shard, which counts them during apply.
 Status ValidateChange(const std::vector<PointId>& ids, std::string_view payload,
                       const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateWrittenIds(ids, limits));

@@ -65,7 +65,8 @@ void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVec
     if (vector.metric != Metric::kCosine || vector.datatype == Datatype::kUint8) return;
     double squares = 0;
     for (const float value : row) squares += double{value} * value;
-    // The tolerance covers rounding, so that a vector that was read back reads back the same.
+    // The tolerance covers rounding, so that normalizing an already normalized vector does not
+    // change it.
     const double tolerance = vector.datatype == Datatype::kFloat16 ? 1e-3 : 1e-6;
     if (squares == 0 || std::abs(squares - 1) <= tolerance) return;
     const double length = std::sqrt(squares);

@@ -14,8 +14,8 @@
 namespace vectron::net {
 namespace {
 
-// Tasks post further tasks. This many generations run before the sockets are polled again, which is
-// enough to take a request from its arrival to its response.
+// Tasks post further tasks. This many batches of tasks run before the sockets are polled again,
+// which is enough to take a request from its arrival to its response.
 constexpr int kTaskBatchesPerTurn = 4;
 
 thread_local const EventLoop* this_loop = nullptr;
@@ -45,7 +45,7 @@ bool EventLoop::Post(Task task) {
     MutexLock lock(mutex_);
     if (is_stopped_) return false;
     tasks_.push_back(std::move(task));
-    if (std::exchange(is_awake_, true)) return true;
+    if (std::exchange(is_scheduled_, true)) return true;
   }
   boost::asio::post(*io_, [this] { RunTasks(); });
   return true;
@@ -124,13 +124,13 @@ void EventLoop::Run() {
     for (const auto& connection : Connections()) connection->Close();
     RunGuarded([this] { io_->poll(); });
     MutexLock lock(mutex_);
-    is_stopped_ = !is_awake_ && connections_.empty();
+    is_stopped_ = !is_scheduled_ && connections_.empty();
     if (is_stopped_) return;
   }
 }
 
 void EventLoop::RunGuarded(absl::FunctionRef<void()> work) const {
-  if (!options_.survives_exceptions) return work();
+  if (!options_.catches_exceptions) return work();
   try {
     work();
   } catch (const std::exception& error) {
@@ -142,8 +142,8 @@ void EventLoop::RunTasks() {
   for (int batch = 0;; ++batch) {
     {
       MutexLock lock(mutex_);
-      is_awake_ = !tasks_.empty();
-      if (!is_awake_) return;
+      is_scheduled_ = !tasks_.empty();
+      if (!is_scheduled_) return;
       if (batch == kTaskBatchesPerTurn) break;
       std::swap(running_, tasks_);
     }

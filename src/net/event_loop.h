@@ -48,8 +48,9 @@ class EventLoop {
   struct Options {
     std::string name;
     ThreadPriority priority = ThreadPriority::kNormal;
-    // Log an exception (most likely out of memory) and lose that one event, instead of terminating.
-    bool survives_exceptions = false;
+    // Log an exception (most likely out of memory) and drop the failed event, instead of
+    // terminating.
+    bool catches_exceptions = false;
   };
 
   // Returns INTERNAL if the loop's file descriptors cannot be created.
@@ -99,7 +100,7 @@ class EventLoop {
   Mutex mutex_;
   CondVar changed_;
   std::vector<Task> tasks_ ABSL_GUARDED_BY(mutex_);
-  bool is_awake_ ABSL_GUARDED_BY(mutex_) = false;  // RunTasks is queued or running.
+  bool is_scheduled_ ABSL_GUARDED_BY(mutex_) = false;  // RunTasks is queued or running.
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   absl::flat_hash_set<std::shared_ptr<Connection>> connections_ ABSL_GUARDED_BY(mutex_);
 

@@ -42,8 +42,8 @@ TEST(EventLoopTest, TaskThatRepostsItselfDoesNotStarveTimers) {
   loop->Stop();
 }
 
-TEST(EventLoopTest, CanSurviveExceptions) {
-  const auto loop = *EventLoop::Start({.name = "test", .survives_exceptions = true});
+TEST(EventLoopTest, CanContinueAfterException) {
+  const auto loop = *EventLoop::Start({.name = "test", .catches_exceptions = true});
   loop->Post([] { throw std::runtime_error("expected"); });
   bool ran = false;
   loop->RunAndWait([&] { ran = true; });

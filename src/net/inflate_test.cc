@@ -26,9 +26,9 @@ TEST(InflateTest, AcceptsOutputUpToTheLimit) {
 
 TEST(InflateTest, RejectsAnythingButOneCompleteStream) {
   const std::string valid = Deflated("some text");
-  std::string damaged = valid;
-  damaged.back() ^= 1;
-  for (const std::string& data : {std::string(), std::string("plain"), damaged, valid + "x",
+  std::string corrupt = valid;
+  corrupt.back() ^= 1;
+  for (const std::string& data : {std::string(), std::string("plain"), corrupt, valid + "x",
                                   valid.substr(0, valid.size() - 1)}) {
     EXPECT_EQ(ReasonOf(Inflate(data, 100).status()), Reason::kInvalidArgument);
   }

@@ -117,7 +117,7 @@ class Listener::State : public std::enable_shared_from_this<State> {
     count->fetch_add(1);
     std::shared_ptr<void> slot(nullptr,
                                [self = shared_from_this(), count](void*) { count->fetch_sub(1); });
-    const auto timeout_ms = static_cast<unsigned>(options_.unacknowledged_max.count());
+    const auto timeout_ms = static_cast<unsigned>(options_.tcp_user_timeout.count());
     setsockopt(socket.native_handle(), IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
                sizeof(timeout_ms));
     ErrorCode ignored;

@@ -20,7 +20,7 @@ struct ListenerOptions {
   size_t refused_connections_max = 64;
   // How long sent data may remain unacknowledged before the connection is dropped
   // (TCP_USER_TIMEOUT). 0 means the system default.
-  std::chrono::milliseconds unacknowledged_max{0};
+  std::chrono::milliseconds tcp_user_timeout{0};
   // Called on the loop thread for every connection over the limit.
   std::function<void()> on_refused = [] {};
 };

@@ -72,16 +72,17 @@ struct Stream::State : std::enable_shared_from_this<State> {
     return asio::bind_executor(loop->io().get_executor(), std::move(handler));
   }
   void RunHandshake(asio::ssl::stream_base::handshake_type side, Done done) {
-    tls->async_handshake(side, [self = shared_from_this(),
-                                done = std::move(done)](ErrorCode error) mutable {
-      if (!self->is_open) return;
-      if (!error) return done(OkStatus());
-      const auto verdict = SSL_get_verify_result(self->tls->native_handle());
-      done(MakeError(
-          Reason::kUnavailable,
-          "TLS handshake failed: " +
-              (verdict == X509_V_OK ? error.message() : X509_verify_cert_error_string(verdict))));
-    });
+    tls->async_handshake(
+        side, [self = shared_from_this(), done = std::move(done)](ErrorCode error) mutable {
+          if (!self->is_open) return;
+          if (!error) return done(OkStatus());
+          const auto verify_result = SSL_get_verify_result(self->tls->native_handle());
+          done(MakeError(
+              Reason::kUnavailable,
+              "TLS handshake failed: " + (verify_result == X509_V_OK
+                                              ? error.message()
+                                              : X509_verify_cert_error_string(verify_result))));
+        });
   }
 
   EventLoop* loop;
@@ -175,7 +176,7 @@ void Stream::ShutdownSend() {
   };
   if (!state_->tls) return shut_down({});
   // async_shutdown sends close_notify and then waits for the peer's, which would compete with
-  // ReadSome. It skips the wait if the peer's seems to have arrived already.
+  // ReadSome. It skips the wait if SSL_RECEIVED_SHUTDOWN is set.
   SSL* const ssl = state_->tls->native_handle();
   const int before = SSL_get_shutdown(ssl);
   SSL_set_shutdown(ssl, before | SSL_RECEIVED_SHUTDOWN);

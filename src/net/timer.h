@@ -15,7 +15,7 @@ class EventLoop;
 class Timer {
  public:
   // `on_expiry` gets the deadline, not the current time. The loop has polled its sockets since that
-  // deadline, so comparing timeouts against it does not blame a peer for a busy loop.
+  // deadline, so comparing timeouts against it avoids false timeouts when the loop is busy.
   Timer(EventLoop* loop, absl::AnyInvocable<void(TimePoint deadline)> on_expiry);
   ~Timer();
   Timer(const Timer&) = delete;

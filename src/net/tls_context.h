@@ -37,7 +37,8 @@ class TlsContext {
   // Returns INVALID_ARGUMENT if a part cannot be parsed or the key does not match the certificate.
   static StatusOr<std::shared_ptr<TlsContext>> Make(const TlsCredentials& credentials);
 
-  // Replaces the credentials for new connections. Fails like Make, and then changes nothing.
+  // Replaces the credentials for new connections. Returns the same errors as Make, and changes
+  // nothing on error.
   Status Reload(const TlsCredentials& credentials);
 
   // Used by Stream, which takes ownership of the result. `protocol` is an ALPN name and must be a

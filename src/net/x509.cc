@@ -125,7 +125,7 @@ StatusOr<KeyPair> SignNewKey(const std::string& common_name, Validity validity,
 }  // namespace
 
 StatusOr<KeyPair> CreateAuthority(Validity validity) {
-  // A unique name tells the old and the new authority apart during a rotation.
+  // A unique name distinguishes the old CA from the new one during a rotation.
   uint32_t suffix = 0;
   if (RAND_bytes(reinterpret_cast<unsigned char*>(&suffix), sizeof(suffix)) != 1) {
     return Internal("cannot generate random bytes: " + TakeOpenSslError());

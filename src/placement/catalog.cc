@@ -433,7 +433,7 @@ Status CheckChangeable(const CollectionConfig& from, const CollectionConfig& to)
   changed.vectors = to.vectors;
   bool is_changeable = changed == to;
   for (const VectorConfig& vector : to.vectors) {
-    const VectorConfig* const old = VectorNamed(from.vectors, vector.name);
+    const VectorConfig* const old = FindVectorByName(from.vectors, vector.name);
     is_changeable &= old == nullptr || IsSameVectorSpace(*old, vector);
   }
   if (is_changeable) return OkStatus();
@@ -472,7 +472,7 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
   if (present != command.to) {
     info.config = command.to.config;
     for (VectorConfig& vector : info.config.vectors) {
-      const VectorConfig* const old = VectorNamed(present.config.vectors, vector.name);
+      const VectorConfig* const old = FindVectorByName(present.config.vectors, vector.name);
       vector.added_version = old != nullptr ? old->added_version : catalog->map_version + 1;
     }
     info.attributes = command.to.attributes;

@@ -81,29 +81,32 @@ class BackupCluster {
 
   template <typename Condition>
   static bool WaitUntil(const Condition& condition) {
-    for (const Deadline end = In(60); SystemClock().Now() < end;) {
+    for (const Deadline end = SecondsFromNow(60); SystemClock().Now() < end;) {
       if (condition()) return true;
       SleepUntil(SystemClock().Now() + std::chrono::milliseconds(10));
     }
     return false;
   }
-  static Deadline In(int seconds) { return SystemClock().Now() + std::chrono::seconds(seconds); }
+  static Deadline SecondsFromNow(int seconds) {
+    return SystemClock().Now() + std::chrono::seconds(seconds);
+  }
 
   cluster::ClusterMapPtr Map() {
     return SyncCall<cluster::ClusterMapPtr>(
-               [this](auto done) { placement_->GetMap(In(30), std::move(done)); })
+               [this](auto done) { placement_->GetMap(SecondsFromNow(30), std::move(done)); })
         .value();
   }
   Status CreateUnchecked(const CollectionConfig& config) {
     return SyncCall<cluster::CollectionInfo>([&](auto done) {
-             placement_->CreateCollection({config, {R"({"owner":"x"})", ""}}, In(30),
+             placement_->CreateCollection({config, {R"({"owner":"x"})", ""}}, SecondsFromNow(30),
                                           std::move(done));
            })
         .status();
   }
   Status Change(const cluster::ClusterChange& change) {
-    return SyncCall<uint64_t>(
-               [&](auto done) { gateway->ChangeCluster(change, In(30), std::move(done)); })
+    return SyncCall<uint64_t>([&](auto done) {
+             gateway->ChangeCluster(change, SecondsFromNow(30), std::move(done));
+           })
         .status();
   }
   Status Write(const std::string& name, const WriteOp& op) {
@@ -134,7 +137,7 @@ class BackupCluster {
                std::chrono::minutes(2))
         .value();
   }
-  void StopWorker(NodeId node) { processes_[node.value() - 1].worker->Stop(In(5)); }
+  void StopWorker(NodeId node) { processes_[node.value() - 1].worker->Stop(SecondsFromNow(5)); }
 
  private:
   struct Process {

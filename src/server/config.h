@@ -53,7 +53,7 @@ struct ServeConfig {
   std::vector<std::string> join;       // nodes of a running cluster
   std::vector<std::string> discovery;  // load balancers in front of the internal ports
   bool rejoin = false;                 // a drained and removed node restarts as a new node
-  // What a data directory at a new address is. See membership/address_change.h.
+  // Whether a data directory at a new address was moved or copied. See membership/address_change.h.
   std::string moved_from;
   std::string copy_name;
   // Unsafe recovery of the placement group. See membership/placement_recovery.h.

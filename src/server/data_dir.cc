@@ -104,7 +104,7 @@ StatusOr<bool> IsFresh(const std::string& dir) {
   }
   if (error) return SystemError(dir, "cannot list", error.value());
   if (has_format) return false;
-  // FORMAT is created first, so it must have been lost. A single familiar name could be a
+  // FORMAT is created first, so it must have been lost. A single matching directory name could be a
   // coincidence.
   if (known_dirs.size() > 1) {
     std::sort(known_dirs.begin(), known_dirs.end());

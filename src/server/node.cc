@@ -59,7 +59,7 @@ ServeConfig FitToMemory(ServeConfig config, const MemoryLimit& memory) {
   memory.Cap(&config.limits.request_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.response_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.total_request_memory_bytes_max, kRequestMemoryDivisor);
-  // Budgets apply this rule themselves, but the size of a write is checked without one.
+  // Budget applies the same cap itself, but write validation reads this limit directly.
   config.limits.request_memory_bytes_max = std::min(
       config.limits.request_memory_bytes_max, config.limits.total_request_memory_bytes_max / 2);
   VECTRON_LOG_INFO("memory limit {} MiB: data is accepted up to {} MiB, requests up to {} bytes",
@@ -119,7 +119,7 @@ std::string TemporaryScratchPath() {
   return fmt::format("{}/vectron-restore-{:016x}", error ? "/tmp" : dir.string(), RandomSeed());
 }
 
-// Whether the error may go away with time or through the action of other nodes.
+// Whether a later retry may succeed.
 bool IsTransientError(const Status& status) {
   const Reason reason = ReasonOf(status);
   return !status.ok() && reason != Reason::kCorruption && reason != Reason::kIncompatibleFormat &&
@@ -256,11 +256,11 @@ Status Node::PollJoin() {
 Status Node::CheckStillMember() {
   if (identity_.placement_replica == ReplicaId()) return OkStatus();
   network_->channels()->SetCluster(identity_.cluster_id);
-  return ObserveRemoval(
+  return CheckRemovalAndSaveMap(
       FetchNewestMap(identity_, LoadCachedMap(dir_->path()), network_->channels()));
 }
 
-Status Node::ObserveRemoval(const cluster::ClusterMapPtr& map) {
+Status Node::CheckRemovalAndSaveMap(const cluster::ClusterMapPtr& map) {
   Status status = CheckNotRemoved(identity_, map);
   if (!status.ok()) SaveCachedMap(dir_->path(), map).IgnoreError();
   return status;
@@ -350,7 +350,7 @@ void Node::MaybeResumeFromCachedMap() {
 }
 
 Status Node::FetchFirstMap() {
-  network_->maps()->Poll();  // The responses arrive while placement is being asked.
+  network_->maps()->Poll();  // The responses arrive while the call to placement is in flight.
   Status fetched = FetchMap(network_->placement()).status();
   const cluster::ClusterMapPtr map = network_->placement()->Map();
   if (fetched.ok() || map == nullptr) return fetched;
@@ -360,13 +360,13 @@ Status Node::FetchFirstMap() {
   return OkStatus();
 }
 
-Status Node::ObserveClusterVersion(const cluster::ClusterMapPtr& map) {
+Status Node::CheckClusterVersion(const cluster::ClusterMapPtr& map) {
   if (map == nullptr) return OkStatus();
   cluster_version_gauge_.Set(map->cluster_version);
   return CheckSupports("this node", config_.versions(), map->cluster_version);
 }
 
-void Node::ObserveNamedKeys() {
+void Node::RequireAuthIfKeysExist() {
   if (access_->requires_credentials()) return;
   if (IsLoopback(config_.http_listen.host) && IsLoopback(config_.grpc_listen.host)) return;
   for (const auto& map : {network_->placement()->Map(), local_status_->Map(), cached_map_}) {
@@ -379,8 +379,8 @@ void Node::ObserveNamedKeys() {
 }
 
 Status Node::RunMaintenance() {
-  ObserveNamedKeys();
-  VECTRON_RETURN_IF_ERROR(ObserveClusterVersion(network_->placement()->Map()));
+  RequireAuthIfKeysExist();
+  VECTRON_RETURN_IF_ERROR(CheckClusterVersion(network_->placement()->Map()));
   if (is_stateless_) {
     local_status_->OnMap(network_->placement()->Map());  // kept current by the gateway's watch
     return OkStatus();
@@ -391,8 +391,8 @@ Status Node::RunMaintenance() {
   const auto is_self = [this](const auto& member) { return member.node == identity_.node; };
   if (map != nullptr &&
       std::any_of(map->placement.replicas.begin(), map->placement.replicas.end(), is_self)) {
-    // The group may have been replaced while this node was cut off (ADR 64).
-    VECTRON_RETURN_IF_ERROR(ObserveRemoval(network_->maps()->Poll()));
+    // The group may have been replaced while this node was partitioned (ADR 64).
+    VECTRON_RETURN_IF_ERROR(CheckRemovalAndSaveMap(network_->maps()->Poll()));
   }
   // A single-node cluster needs no cached map, because placement is local.
   const bool is_new_map =
@@ -450,7 +450,7 @@ void Node::Serve() {
       .cluster_id = identity_.cluster_id,
       .key_staleness_max = std::chrono::seconds(config_.key_staleness_seconds_max),
   });
-  ObserveNamedKeys();
+  RequireAuthIfKeysExist();
   frontend_->Open(gateway_.get());
   backups_->Start({
       .clock = &SystemClock(),
@@ -493,7 +493,7 @@ std::vector<Status> Node::ProbeReplicas(const std::vector<ReadinessChecker::Prob
       network_->workers()
           ->Find(probe.node)
           ->Count(std::move(request), [result](const auto& response) {
-            // An overloaded worker is reachable, and other gateways would do no better.
+            // An overloaded worker is reachable, and would reject other gateways too.
             const bool is_busy = ReasonOf(response.status()) == Reason::kOverloaded;
             result->set_value(is_busy ? OkStatus() : response.status());
           });

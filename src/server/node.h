@@ -53,7 +53,7 @@ class PlacementMember;
 class TlsReloader;
 
 // Whether the process is only a gateway to a running cluster. It then needs no data directory and
-// no internal port, and the catalog never learns of it (ADR 47).
+// no internal port, and it is not registered in the catalog (ADR 47).
 bool IsStatelessGateway(const ServeConfig& config);
 
 // One server process. Owns the components of all roles and starts and stops them in this order:
@@ -83,17 +83,18 @@ class Node {
   // also reported to clients. Other errors are fatal.
   Status PollJoin();
 
-  // Call before Open. Returns INVALID_ARGUMENT if this is a placement member and another node knows
-  // that it was removed. Its own group cannot tell it that if a recovery has replaced the group.
+  // Call before Open. Returns INVALID_ARGUMENT if this is a placement member and another node's
+  // cluster map shows it as removed. After an unsafe recovery, the removal never reaches its own
+  // Raft log.
   Status CheckStillMember();
 
   // Opens the data and starts the Raft groups. Errors: CORRUPTION (with the location),
   // INCOMPATIBLE_FORMAT, and those of MaybeRecoverPlacement (membership/placement_recovery.h).
   Status Open();
 
-  // Call repeatedly after Open. Returns OK once this node has done its part to bring its shards
-  // back into service (Worker::Settled). Otherwise the error describes what is missing, and is also
-  // reported to clients.
+  // Call repeatedly after Open. Returns OK once this node has finished the local startup of its
+  // replicas (Worker::Settled). Otherwise the error describes what is missing, and is also reported
+  // to clients.
   Status PollStartup();
 
   // Whether the node was removed from the cluster and holds no replicas. Call after `PollStartup`
@@ -104,7 +105,8 @@ class Node {
   void Serve();
 
   // Call about once per second while serving. Returns INVALID_ARGUMENT, with the reason, if the
-  // cluster no longer accepts this node, and INCOMPATIBLE_FORMAT if its version has risen too far.
+  // cluster no longer accepts this node, and INCOMPATIBLE_FORMAT if the cluster version is higher
+  // than this node supports.
   Status RunMaintenance();
 
   // Picks up changed certificate files. Call at least once per second, also during startup, because
@@ -137,12 +139,12 @@ class Node {
   cluster::WorkerApi* FindWorker(NodeId node);
   cluster::NodeInfo Self() const;
   // Exports the cluster version of `map`, which may be null, and checks that this node supports it.
-  Status ObserveClusterVersion(const cluster::ClusterMapPtr& map);
-  // Ends anonymous access from the network once the cluster has a named API key.
-  void ObserveNamedKeys();
+  Status CheckClusterVersion(const cluster::ClusterMapPtr& map);
+  // Disables anonymous access from the network once the cluster has a named API key.
+  void RequireAuthIfKeysExist();
   // Returns INVALID_ARGUMENT if `map`, which may be null, shows that this node was removed. Then it
   // also saves the map, so that the next start fails even if no other node is reachable.
-  Status ObserveRemoval(const cluster::ClusterMapPtr& map);
+  Status CheckRemovalAndSaveMap(const cluster::ClusterMapPtr& map);
   // Starts the shards from the cached cluster map if placement has been unreachable for too long.
   void MaybeResumeFromCachedMap();
   // Obtains a stateless gateway's first map, from placement or else from any other node.

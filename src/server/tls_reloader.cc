@@ -88,7 +88,7 @@ Status TlsReloader::Install(const net::TlsCredentials& credentials) {
         now < validity.not_before
             ? "the certificate is not valid before " + FormatUtc(validity.not_before)
             : "the certificate expired on " + FormatUtc(validity.not_after);
-    // Refusing to start over the client certificate would take the node's replicas down too.
+    // Refusing to start because of the client certificate would take the node's replicas down too.
     if (context_ != nullptr || is_for_nodes()) return InvalidArgument(problem);
     VECTRON_LOG_WARN("{}: {}, so clients will reject it", files_.certificate, problem);
   }

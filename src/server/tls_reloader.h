@@ -11,10 +11,10 @@
 
 namespace vectron::server {
 
-// Keeps a TlsContext in step with its PEM files, and exports the certificates' expiry as metrics.
-// It compares contents, so it notices every way to replace a file, including the symbolic link swap
-// of a Kubernetes Secret. Files that are incomplete, mismatched or outside their validity period
-// leave the previous credentials in place. Not thread-safe, but the context is.
+// Keeps a TlsContext in sync with its PEM files, and exports the certificates' expiry as metrics.
+// It compares contents, so it detects any kind of file replacement, including the symbolic link
+// swap of a Kubernetes Secret. Files that are incomplete, mismatched or outside their validity
+// period leave the previous credentials in place. Not thread-safe, but the context is.
 class TlsReloader {
  public:
   // With `files.ca_certificate`, the context is for mutual TLS between nodes, and otherwise for the

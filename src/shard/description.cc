@@ -148,7 +148,7 @@ Description WithVectors(Description current, const std::vector<VectorConfig>& wa
   for (size_t number = 0; number < vectors.size(); ++number) {
     if (slots[number].is_vacant || slots[number].since == index) continue;
     VectorConfig& held = vectors[number];
-    const VectorConfig* const listed = VectorNamed(wanted, held.name);
+    const VectorConfig* const listed = FindVectorByName(wanted, held.name);
     const bool is_same_space = listed != nullptr && IsSameVectorSpace(*listed, held);
     // A replica that was created from a recent map already has the vector that was added.
     const bool is_added = listed != nullptr && listed->added_version > seen_version &&
@@ -169,7 +169,7 @@ Description WithVectors(Description current, const std::vector<VectorConfig>& wa
     has_changed = true;
   }
   for (const VectorConfig& vector : wanted) {
-    if (VectorNamed(vectors, vector.name) != nullptr) continue;
+    if (FindVectorByName(vectors, vector.name) != nullptr) continue;
     size_t number = 0;
     while (number < slots.size() && !slots[number].is_vacant) ++number;
     if (number == kVectorNamesMax) break;  // orphans hold the remaining numbers
@@ -188,7 +188,7 @@ bool HoldsVectors(const Description& description, const std::vector<VectorConfig
   for (size_t number = 0; number < description.vectors.size(); ++number) {
     if (!description.slots.empty() && description.slots[number].is_vacant) continue;
     const VectorConfig& held = description.vectors[number];
-    const VectorConfig* const listed = VectorNamed(vectors, held.name);
+    const VectorConfig* const listed = FindVectorByName(vectors, held.name);
     if (listed != nullptr && IsSameVectorSpace(*listed, held)) {
       ++count;
     } else if (!IsOrphaned(held)) {
@@ -211,7 +211,7 @@ StatusOr<Description> CompleteDescription(std::string_view stored, const Descrip
   Description description = reference;
   description.vectors.clear();
   for (const auto& vector : message.vectors()) {
-    const VectorConfig* config = VectorNamed(reference.vectors, vector.name());
+    const VectorConfig* config = FindVectorByName(reference.vectors, vector.name());
     if (config == nullptr || config->dimension != vector.dimension() ||
         static_cast<uint32_t>(config->metric) != vector.metric()) {
       return MakeError(Reason::kIncompatibleFormat,

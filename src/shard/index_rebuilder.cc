@@ -26,7 +26,7 @@ constexpr uint64_t kRebuildBacklogMax = 1'000;
 std::optional<VectorConfig> RebuildTarget(const Schema& schema, size_t number,
                                           const std::vector<VectorConfig>& wanted) {
   const VectorConfig& current = schema.vector(number);
-  const VectorConfig* const target = VectorNamed(wanted, current.name);
+  const VectorConfig* const target = FindVectorByName(wanted, current.name);
   if (target == nullptr || !IsSameVectorSpace(current, *target)) return std::nullopt;
   VectorConfig config = WithIndexSettings(current, *target);
   if (config == current) return std::nullopt;

@@ -280,7 +280,7 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
                                  ScoreStoredPoint(state, query, keys[i], view.header, *snapshot));
         bool passes = score.has_value() && IsWithinBounds(query, metric, *score, result.record.id);
         if (passes && filter_context != nullptr) {
-          FilterSubject subject = SubjectOf(result.record.id, view, schema);
+          FilterInput subject = SubjectOf(result.record.id, view, schema);
           subject.id_sets = &id_sets;
           VECTRON_ASSIGN_OR_RETURN(passes, Matches(filter_context->filter, subject));
         }

@@ -101,7 +101,7 @@ Status SnapshotStore::ForEachPoint(const std::function<Status(Point)>& visit) co
                              store_->ReadVectors(key, record.header, {}, nullptr));
     // The collection that receives the point would reject a vector that it does not list.
     std::erase_if(vectors, [&](const NamedVector& vector) {
-      return IsOrphaned(*VectorNamed(store_->description()->vectors, vector.name));
+      return IsOrphaned(*FindVectorByName(store_->description()->vectors, vector.name));
     });
     return visit({std::move(id), std::move(vectors), std::string(record.payload)});
   });

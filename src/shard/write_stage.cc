@@ -238,7 +238,7 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
     bool passes = present.has_value();
     if (passes) ChargeWork(work::kRecord + present->payload.size());
     if (passes && !filter->empty()) {
-      FilterSubject subject = SubjectOf(point.id, *present, store_.schema());
+      FilterInput subject = SubjectOf(point.id, *present, store_.schema());
       subject.id_sets = &id_sets;
       const StatusOr<bool> matched = Matches(*filter, subject);
       VECTRON_RETURN_IF_ERROR(id_sets.failure());

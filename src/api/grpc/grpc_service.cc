@@ -108,7 +108,7 @@ class GrpcService final : public ClientService {
   void Write(Call<Request, v1::WriteResponse>* call) {
     StatusOr<gateway::WriteRequest> write = ToWrite(call->request());
     if (!write.ok()) return FinishWithError(call, write.status());
-    gateway::RequestOptions options{.deadline = call->DeadlineBy(*options_.clock)};
+    gateway::RequestOptions options{.deadline = call->DeadlineFromNow(*options_.clock)};
     options.write_session = ToWriteSession(call->request().session());
     gateway::RunWrite(SessionOf(call), call->request().collection(), *std::move(write),
                       std::move(options), MakeWriteCallback(call));
@@ -119,7 +119,7 @@ class GrpcService final : public ClientService {
         ToWrites(call->request(), options_.limits);
     if (!writes.ok()) return FinishWithError(call, writes.status());
     gateway::RunWrites(SessionOf(call), call->request().collection(), *std::move(writes),
-                       {.deadline = call->DeadlineBy(*options_.clock)},
+                       {.deadline = call->DeadlineFromNow(*options_.clock)},
                        MakeCallback<gateway::BatchReport>(
                            call, [out = call->response()](const gateway::BatchReport& report) {
                              for (const gateway::WriteReport& done : report.done)
@@ -340,14 +340,14 @@ class GrpcService final : public ClientService {
     StatusOr<CollectionConfig> config = ToCollectionConfig(call->request().config());
     if (!config.ok()) return FinishWithError(call, config.status());
     SessionOf(call)->CreateCollection(
-        {*std::move(config)}, call->DeadlineBy(*options_.clock),
+        {*std::move(config)}, call->DeadlineFromNow(*options_.clock),
         MakeCallback<cluster::CollectionInfo>(call, [call](const cluster::CollectionInfo& info) {
           FillCollection(info, call->response()->mutable_collection());
         }));
   }
 
   void GetCollection(GetCollectionCall* call) {
-    SessionOf(call)->GetCollection(call->request().name(), call->DeadlineBy(*options_.clock),
+    SessionOf(call)->GetCollection(call->request().name(), call->DeadlineFromNow(*options_.clock),
                                    MakeCallback<gateway::CollectionReport>(
                                        call, [call](const gateway::CollectionReport& report) {
                                          FillCollection(report.info,
@@ -359,7 +359,7 @@ class GrpcService final : public ClientService {
 
   void ListCollections(ListCollectionsCall* call) {
     using Infos = std::vector<cluster::CollectionInfo>;
-    SessionOf(call)->ListCollections(call->DeadlineBy(*options_.clock),
+    SessionOf(call)->ListCollections(call->DeadlineFromNow(*options_.clock),
                                      MakeCallback<Infos>(call, [call](const Infos& infos) {
                                        for (const cluster::CollectionInfo& info : infos) {
                                          FillCollection(info, call->response()->add_collections());
@@ -368,7 +368,7 @@ class GrpcService final : public ClientService {
   }
 
   void ChangeCollection(ChangeCollectionCall* call) {
-    const Deadline deadline = call->DeadlineBy(*options_.clock);
+    const Deadline deadline = call->DeadlineFromNow(*options_.clock);
     const std::string& name = call->request().name();
     const auto alter = [call](cluster::CollectionSettings* settings) {
       return ApplyCollectionChange(call->request(), settings);
@@ -391,7 +391,7 @@ class GrpcService final : public ClientService {
 
   void DropCollection(DropCollectionCall* call) {
     const std::string& name = call->request().name();
-    const Deadline deadline = call->DeadlineBy(*options_.clock);
+    const Deadline deadline = call->DeadlineFromNow(*options_.clock);
     auto done =
         MakeCallback<bool>(call, [call](bool existed) { call->response()->set_existed(existed); });
     if (!call->request().force())
@@ -410,14 +410,14 @@ class GrpcService final : public ClientService {
     SessionOf(call)->ChangeCluster(
         cluster::SetPayloadIndex{call->request().collection(), call->request().field(),
                                  std::move(index)},
-        call->DeadlineBy(*options_.clock), MakeCallback<uint64_t>(call, [call](uint64_t version) {
-          call->response()->set_map_version(version);
-        }));
+        call->DeadlineFromNow(*options_.clock),
+        MakeCallback<uint64_t>(
+            call, [call](uint64_t version) { call->response()->set_map_version(version); }));
   }
 
   void ClusterStatus(ClusterStatusCall* call) {
     SessionOf(call)->ClusterStatus(
-        call->DeadlineBy(*options_.clock),
+        call->DeadlineFromNow(*options_.clock),
         MakeCallback<cluster::ClusterStatus>(call, [call](const cluster::ClusterStatus& s) {
           FillClusterStatus(s, call->response());
         }));
@@ -429,7 +429,7 @@ class GrpcService final : public ClientService {
     // Time out shortly before the client does, so that it receives the server's more informative
     // error.
     const TimePoint now = options_.clock->Now();
-    Deadline deadline = call->DeadlineBy(*options_.clock);
+    Deadline deadline = call->DeadlineFromNow(*options_.clock);
     if (deadline != kNoDeadline && deadline > now) deadline -= (deadline - now) / 16;
     SessionOf(call)->ChangeCluster(*std::move(change), deadline,
                                    MakeCallback<uint64_t>(call, [call](uint64_t version) {
@@ -442,7 +442,7 @@ class GrpcService final : public ClientService {
     if (!request.ok()) return FinishWithError(call, request.status());
     gateway::IssueApiKey(
         SessionOf(call), *std::move(request), options_.clock->WallTimeMs(),
-        call->DeadlineBy(*options_.clock),
+        call->DeadlineFromNow(*options_.clock),
         MakeCallback<gateway::IssuedApiKey>(call, [call](const gateway::IssuedApiKey& issued) {
           FillApiKey(issued.key, call->response()->mutable_key());
           call->response()->set_secret(issued.secret);
@@ -451,7 +451,7 @@ class GrpcService final : public ClientService {
 
   void ListApiKeys(ListApiKeysCall* call) {
     using Keys = std::vector<ApiKey>;
-    SessionOf(call)->ListApiKeys(call->DeadlineBy(*options_.clock),
+    SessionOf(call)->ListApiKeys(call->DeadlineFromNow(*options_.clock),
                                  MakeCallback<Keys>(call, [call](const Keys& keys) {
                                    for (const ApiKey& key : keys) {
                                      FillApiKey(key, call->response()->add_keys());
@@ -461,7 +461,7 @@ class GrpcService final : public ClientService {
 
   void RevokeApiKey(RevokeApiKeyCall* call) {
     SessionOf(call)->ChangeCluster(
-        cluster::RevokeApiKey{call->request().name()}, call->DeadlineBy(*options_.clock),
+        cluster::RevokeApiKey{call->request().name()}, call->DeadlineFromNow(*options_.clock),
         MakeCallback<uint64_t>(
             call, [call](uint64_t version) { call->response()->set_map_version(version); }));
   }
@@ -486,7 +486,7 @@ class GrpcService final : public ClientService {
 
   template <typename CallType>
   gateway::RequestOptions ReadOptionsOf(const CallType& call) const {
-    return {.deadline = call.DeadlineBy(*options_.clock),
+    return {.deadline = call.DeadlineFromNow(*options_.clock),
             .cancelled = &call.cancelled(),
             .must_offload = !call.may_run_inline()};
   }

@@ -43,7 +43,7 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   explicit StoreStream(const GrpcServiceOptions& options) : options_(options) {}
 
   void OnBegin() override {
-    deadline_ = DeadlineBy(*options_.clock);
+    deadline_ = DeadlineFromNow(*options_.clock);
     const Status admitted = options_.access->Authenticate(RequestHeadOf(head())).status();
     if (!admitted.ok()) {
       {

@@ -43,7 +43,7 @@ class Rpc {
   // Validates the fields that REST has as URL parameters. `wait`, `ordering` and the consistency
   // level have no effect, because writes and reads are always at least as strong as requested.
   StatusOr<gateway::RequestOptions> Options() const {
-    const Deadline client_deadline = call_->DeadlineBy(*context_->grpc.clock);
+    const Deadline client_deadline = call_->DeadlineFromNow(*context_->grpc.clock);
     gateway::RequestOptions options{.deadline = client_deadline,
                                     .cancelled = &call_->cancelled(),
                                     .must_offload = !call_->may_run_inline()};

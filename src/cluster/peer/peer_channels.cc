@@ -33,7 +33,7 @@ Status ToStatus(const net::CallEnd& end, const PeerCallOptions& options) {
   if (status.ok() || ReasonOf(status) != Reason::kNone) return status;
   const std::string& cause = end.status.error_message();
   if (options.is_mutation) {
-    return end.maybe_served ? UnknownOutcome(cause) : MakeError(Reason::kUnavailable, cause);
+    return end.maybe_processed ? UnknownOutcome(cause) : MakeError(Reason::kUnavailable, cause);
   }
   switch (end.status.error_code()) {
     case grpc::StatusCode::DEADLINE_EXCEEDED:
@@ -116,7 +116,7 @@ void PeerChannels::CallBytes(net::ClientChannel* channel, const PeerCallOptions&
     if (left <= Duration::zero()) {
       return done(ToStatus(
           {{grpc::StatusCode::DEADLINE_EXCEEDED, "the deadline expired before the call started"},
-           /*maybe_served=*/false},
+           /*maybe_processed=*/false},
           options));
     }
     call.timeout = left - std::min<Duration>(left / 10, kResponseMarginMax);

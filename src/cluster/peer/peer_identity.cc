@@ -106,7 +106,7 @@ IdentityService::IdentityService(std::shared_ptr<net::Resolver> resolver,
   AddCall<HandshakeMessage, HandshakeMessage>(
       "Introduce", [this](auto* call, const HandshakeMessage& peer) {
         LearnFrom(peer, peer.ip);
-        call->Finish(HandshakeMessage{Self(), "", resolver_->Observed()});
+        call->Finish(HandshakeMessage{Self(), "", resolver_->ObservedIps()});
       });
 }
 
@@ -121,7 +121,7 @@ PeerIdentity IdentityService::Self() const {
 }
 
 std::string IdentityService::EncodeHandshake(const std::string& local_ip) {
-  const HandshakeMessage handshake_message{Self(), local_ip, resolver_->Observed()};
+  const HandshakeMessage handshake_message{Self(), local_ip, resolver_->ObservedIps()};
   // Record this node's own IP address, so that later responses pass it to peers that can reach this
   // node only through a relay.
   LearnFrom({.sender = handshake_message.sender}, local_ip);
@@ -138,9 +138,9 @@ StatusOr<PeerIdentity> IdentityService::ReadHandshake(std::string_view response,
 void IdentityService::LearnFrom(const HandshakeMessage& peer, const std::string& ip) {
   if (AreInDifferentClusters(peer.sender, Self())) return;
   const StatusOr<net::HostPort> address = net::ParseHostPort(peer.sender.address);
-  if (address.ok()) resolver_->Learn(address->host, ip, net::Resolver::Source::kObserved);
+  if (address.ok()) resolver_->RecordIp(address->host, ip, net::Resolver::Source::kObserved);
   for (const auto& [host, reported_ip] : peer.known_hosts) {
-    resolver_->Learn(host, reported_ip, net::Resolver::Source::kReported);
+    resolver_->RecordIp(host, reported_ip, net::Resolver::Source::kReported);
   }
 }
 

@@ -39,7 +39,7 @@ class ValueCall final : public net::CallHandler {
 
   void OnStart(net::ServerCall* call) override {
     call_ = call;
-    deadline_ = call->DeadlineBy(SystemClock());
+    deadline_ = call->DeadlineFromNow(SystemClock());
     call->Read(&bytes_);
   }
   void OnRead(bool ok, bool may_run_inline) override {

@@ -207,7 +207,7 @@ StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const Subject& 
       return error == simdjson::SUCCESS ? default_value : 0;
     }
     case Op::kCondition: {
-      const FilterSubject seen{&subject.record.id, subject.record.payload, {}};
+      const FilterInput seen{&subject.record.id, subject.record.payload, {}};
       VECTRON_ASSIGN_OR_RETURN(const bool matches,
                                MatchesParsed(conditions_.at(&term), seen, subject.payload));
       return matches ? 1 : 0;

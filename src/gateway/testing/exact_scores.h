@@ -24,7 +24,7 @@ inline const NamedVector* FindVector(const Point& point, std::string_view name) 
 
 inline bool Passes(const FilterRef& filter, const Point& point) {
   if (filter.empty()) return true;
-  FilterSubject subject{&point.id, point.payload, {}};
+  FilterInput subject{&point.id, point.payload, {}};
   for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
   return Matches(*CompileFilter(filter), subject).value();
 }

@@ -231,15 +231,15 @@ void ForEachIdSet(const Filter& filter, const Visit& visit) {
   });
 }
 
-// The parts of a point that a filter is evaluated on.
-struct FilterSubject {
+// The fields of a point that a filter is evaluated on.
+struct FilterInput {
   const PointId* id = nullptr;  // If null, conditions on the id do not match.
   std::string_view payload;     // Empty if there is none.
   std::vector<std::string_view> vector_names;
   const IdSets* id_sets = nullptr;  // If null, filters that reference an id set fail.
 };
-// Returns whether `point` matches `filter`. Fails with CORRUPTION if the payload is not valid
+// Returns whether `input` matches `filter`. Fails with CORRUPTION if the payload is not valid
 // JSON, and propagates errors from `id_sets` and from this thread's budget.
-StatusOr<bool> Matches(const Filter& filter, const FilterSubject& point);
+StatusOr<bool> Matches(const Filter& filter, const FilterInput& input);
 
 }  // namespace vectron

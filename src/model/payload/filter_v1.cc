@@ -68,7 +68,7 @@ void Tokenize(MatchText* match) {
   }
 }
 
-bool Passes(const ValuePredicate& predicate, PayloadValue value) {
+bool ValueMatches(const ValuePredicate& predicate, PayloadValue value) {
   std::string_view text;
   const bool is_text = value.get(text) == simdjson::SUCCESS;
   if (const auto* match = std::get_if<MatchText>(&predicate);
@@ -87,7 +87,7 @@ bool Passes(const ValuePredicate& predicate, PayloadValue value) {
   if (match != nullptr && value.type() == simdjson::dom::element_type::DOUBLE) {
     return match->kind == MatchValues::Kind::kExcept;
   }
-  return AnyPasses(predicate, {&value, 1}, FilterVersion::kV1);
+  return AnyValueMatches(predicate, {&value, 1}, FilterVersion::kV1);
 }
 
 }  // namespace vectron::filter_v1

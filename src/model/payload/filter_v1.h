@@ -20,6 +20,6 @@ void Tokenize(MatchText* match);
 
 // Tests one value. Ranges round to double, 1.0 does not equal 1, and text conditions without an
 // index search for substrings.
-bool Passes(const ValuePredicate& predicate, PayloadValue value);
+bool ValueMatches(const ValuePredicate& predicate, PayloadValue value);
 
 }  // namespace vectron::filter_v1

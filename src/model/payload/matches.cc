@@ -15,8 +15,8 @@ namespace {
 class Matcher {
  public:
   // If evaluation fails, the error is stored in `*failure`.
-  Matcher(const FilterSubject& subject, PayloadValue payload, Status* failure)
-      : subject_(subject), payload_(payload), failure_(*failure) {}
+  Matcher(const FilterInput& input, PayloadValue payload, Status* failure)
+      : input_(input), payload_(payload), failure_(*failure) {}
 
   bool Evaluate(const Filter& filter) {
     const auto matches = [this](const Condition& condition) { return Evaluate(condition); };
@@ -37,24 +37,23 @@ class Matcher {
   }
   bool EvaluateOne(const Filter& filter) { return Evaluate(filter); }
   bool EvaluateOne(const HasId& condition) {
-    return subject_.id != nullptr &&
-           std::binary_search(condition.ids.begin(), condition.ids.end(), *subject_.id);
+    return input_.id != nullptr &&
+           std::binary_search(condition.ids.begin(), condition.ids.end(), *input_.id);
   }
   bool EvaluateOne(const HasIdSet& condition) {
     ChargeWork(work::kRecord);
     StatusOr<bool> is_member =
         MakeError(Reason::kUnsupported,
                   fmt::format("has_id_set \"{}\" is not supported here", condition.name));
-    if (subject_.id_sets != nullptr)
-      is_member = subject_.id_sets->Has(condition.name, *subject_.id);
+    if (input_.id_sets != nullptr) is_member = input_.id_sets->Has(condition.name, *input_.id);
     if (!is_member.ok()) failure_ = is_member.status();
     return is_member.value_or(false);
   }
   bool EvaluateOne(const HasVector& condition) {
-    return std::find(subject_.vector_names.begin(), subject_.vector_names.end(), condition.name) !=
-           subject_.vector_names.end();
+    return std::find(input_.vector_names.begin(), input_.vector_names.end(), condition.name) !=
+           input_.vector_names.end();
   }
-  bool EvaluateOne(const Slice& slice) { return subject_.id != nullptr && slice.Has(*subject_.id); }
+  bool EvaluateOne(const Slice& slice) { return input_.id != nullptr && slice.Has(*input_.id); }
   bool EvaluateOne(const Nested& nested) {
     std::vector<PayloadValue> objects;
     CollectValues(payload_, nested.path, &objects);
@@ -82,30 +81,29 @@ class Matcher {
     return std::any_of(condition.predicates.begin(), condition.predicates.end(),
                        [&](const ValuePredicate& predicate) {
                          if (condition.version != FilterVersion::kV1)
-                           return AnyPasses(predicate, values, condition.version);
+                           return AnyValueMatches(predicate, values, condition.version);
                          return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
-                           return filter_v1::Passes(predicate, value);
+                           return filter_v1::ValueMatches(predicate, value);
                          });
                        });
   }
 
-  const FilterSubject& subject_;
+  const FilterInput& input_;
   const PayloadValue payload_;
   Status& failure_;
 };
 
 }  // namespace
 
-StatusOr<bool> Matches(const Filter& filter, const FilterSubject& subject) {
+StatusOr<bool> Matches(const Filter& filter, const FilterInput& input) {
   thread_local PayloadParser parser;
-  VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(subject.payload));
-  return MatchesParsed(filter, subject, payload);
+  VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(input.payload));
+  return MatchesParsed(filter, input, payload);
 }
 
-StatusOr<bool> MatchesParsed(const Filter& filter, const FilterSubject& subject,
-                             PayloadValue payload) {
+StatusOr<bool> MatchesParsed(const Filter& filter, const FilterInput& input, PayloadValue payload) {
   Status failure;
-  const bool matches = Matcher(subject, payload, &failure).Evaluate(filter);
+  const bool matches = Matcher(input, payload, &failure).Evaluate(filter);
   VECTRON_RETURN_IF_ERROR(failure);
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
   return matches;

@@ -6,8 +6,7 @@
 
 namespace vectron {
 
-// Like Matches, but takes the subject's payload in already parsed form.
-StatusOr<bool> MatchesParsed(const Filter& filter, const FilterSubject& subject,
-                             PayloadValue payload);
+// Like Matches, but takes an already parsed payload.
+StatusOr<bool> MatchesParsed(const Filter& filter, const FilterInput& input, PayloadValue payload);
 
 }  // namespace vectron

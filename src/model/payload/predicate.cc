@@ -90,7 +90,7 @@ bool HasTokens(const MatchText& predicate, std::span<const PayloadValue> values)
   return false;
 }
 
-bool PassesOne(const MatchValues& match, PayloadValue value) {
+bool ValueMatches(const MatchValues& match, PayloadValue value) {
   std::string_view text;
   bool boolean = false;
   const std::optional<ExactNumber> integer = IntegerOf(value);
@@ -99,16 +99,16 @@ bool PassesOne(const MatchValues& match, PayloadValue value) {
                          (value.get(boolean) == simdjson::SUCCESS && match.boolean == boolean);
   return match.kind == MatchValues::Kind::kAny ? is_listed : !is_listed && !value.is_null();
 }
-bool PassesOne(const MatchText& match, PayloadValue value) {
+bool ValueMatches(const MatchText& match, PayloadValue value) {
   std::string_view text;
   return value.get(text) == simdjson::SUCCESS && HasSequence(match, text) &&
          (!match.uses_tokens() || HasTokens(match, {&value, 1}));
 }
-bool PassesOne(const NumberRange& range, PayloadValue value) {
+bool ValueMatches(const NumberRange& range, PayloadValue value) {
   const std::optional<ExactNumber> number = NumberOf(value);
   return number.has_value() && range.Contains(*number);
 }
-bool PassesOne(const TimeRange& range, PayloadValue value) {
+bool ValueMatches(const TimeRange& range, PayloadValue value) {
   std::string_view text;
   if (value.get(text) != simdjson::SUCCESS) return false;
   ChargeWork(text.size() * work::kParsedByte);
@@ -116,18 +116,18 @@ bool PassesOne(const TimeRange& range, PayloadValue value) {
   return time.has_value() && range.bounds.Contains(*time);
 }
 template <typename Predicate>
-bool PassesOne(const Predicate& predicate, PayloadValue value, FilterVersion version) {
+bool ValueMatches(const Predicate& predicate, PayloadValue value, FilterVersion version) {
   if constexpr (requires { Contains(predicate, GeoPoint()); }) {
     const std::optional<GeoPoint> point = GeoPointOf(value, version);
     return point.has_value() && Contains(predicate, *point);
   } else {
-    return PassesOne(predicate, value);
+    return ValueMatches(predicate, value);
   }
 }
 
 // Appends ".0" to every integer in `json` that does not fit in 64 bits. simdjson rejects such
 // integers, but accepts the same values as floating-point numbers.
-std::string WithoutHugeIntegers(std::string_view json) {
+std::string HugeIntegersToFloats(std::string_view json) {
   std::string out;
   bool is_in_string = false;
   for (size_t i = 0; i < json.size();) {
@@ -165,7 +165,7 @@ StatusOr<PayloadValue> PayloadParser::Parse(std::string_view payload) {
   };
   PayloadValue value;
   auto error = parse(payload.empty() ? "{}" : payload, &value);
-  if (error != simdjson::SUCCESS) error = parse(WithoutHugeIntegers(payload), &value);
+  if (error != simdjson::SUCCESS) error = parse(HugeIntegersToFloats(payload), &value);
   if (error != simdjson::SUCCESS) {
     return Corruption(std::string("a stored payload is not valid JSON: ") +
                       simdjson::error_message(error));
@@ -199,15 +199,16 @@ bool MatchValues::HasString(std::string_view text) const {
   return std::binary_search(strings.begin(), strings.end(), text);
 }
 
-bool AnyPasses(const ValuePredicate& predicate, std::span<const PayloadValue> values,
-               FilterVersion version) {
+bool AnyValueMatches(const ValuePredicate& predicate, std::span<const PayloadValue> values,
+                     FilterVersion version) {
   if (!ChargeWork(values.size() * work::kLookup)) return false;
   const auto* const match = std::get_if<MatchText>(&predicate);
   if (match != nullptr && match->uses_tokens() && match->kind != MatchText::Kind::kPhrase) {
     return HasTokens(*match, values);
   }
   return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
-    return std::visit([&](const auto& one) { return PassesOne(one, value, version); }, predicate);
+    return std::visit([&](const auto& one) { return ValueMatches(one, value, version); },
+                      predicate);
   });
 }
 

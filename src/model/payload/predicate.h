@@ -42,8 +42,8 @@ void FlattenArrays(std::vector<PayloadValue>* values);
 
 // Returns whether a field with these flattened values satisfies the predicate. A single value must
 // satisfy it, except that the tokens of MatchText::Kind::kAll may be spread over several values.
-bool AnyPasses(const ValuePredicate& predicate, std::span<const PayloadValue> values,
-               FilterVersion version);
+bool AnyValueMatches(const ValuePredicate& predicate, std::span<const PayloadValue> values,
+                     FilterVersion version);
 // Returns whether `text` has the prefix, substring or phrase. `predicate` must be of one of these
 // kinds.
 bool HasSequence(const MatchText& predicate, std::string_view text);

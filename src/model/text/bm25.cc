@@ -66,14 +66,14 @@ Status UseLanguage(const std::string& language, bool has_stopwords, bool has_ste
                    TextAnalysis* text) {
   TextAnalysis stopwords{.stopword_languages = {language}};
   TextAnalysis stemmer{.stemmer = language};
-  const Status stopwords_exist = NormalizeTextAnalysis(&stopwords);
-  const Status stemmer_exists = NormalizeTextAnalysis(&stemmer);
-  if (!stopwords_exist.ok() && !stemmer_exists.ok()) return stopwords_exist;
+  const Status stopwords_status = NormalizeTextAnalysis(&stopwords);
+  const Status stemmer_status = NormalizeTextAnalysis(&stemmer);
+  if (!stopwords_status.ok() && !stemmer_status.ok()) return stopwords_status;
   if (!has_stopwords) {
     text->stopword_languages.clear();
-    if (stopwords_exist.ok()) text->stopword_languages = stopwords.stopword_languages;
+    if (stopwords_status.ok()) text->stopword_languages = stopwords.stopword_languages;
   }
-  if (!has_stemmer) text->stemmer = stemmer_exists.ok() ? stemmer.stemmer : std::nullopt;
+  if (!has_stemmer) text->stemmer = stemmer_status.ok() ? stemmer.stemmer : std::nullopt;
   return OkStatus();
 }
 
@@ -177,7 +177,7 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   };
   VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV1));
   for (const auto& [index, count] : counts) len += count;
-  // A minimum length drops the fragments of unknown words, so n-grams must stand in for them. They
+  // A minimum length drops the fragments of unknown words, so n-grams replace them. They
   // do not add to the document's length, which keeps its weights comparable with stored vectors.
   if (options.text.tokenizer == Tokenizer::kMultilingual && options.text.min_token_len > 1U) {
     VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV2));

@@ -13,7 +13,7 @@ using ::testing::HasSubstr;
 using ::testing::IsEmpty;
 
 // Returns options without stop words or stemming.
-Bm25Options Plain() { return {.avg_len = 5, .text = {}}; }
+Bm25Options PlainOptions() { return {.avg_len = 5, .text = {}}; }
 
 Bm25Embedding Embed(std::string_view text, const Bm25Options& options, Bm25Role role) {
   const auto embedding = EmbedBm25(text, options, role);
@@ -21,14 +21,14 @@ Bm25Embedding Embed(std::string_view text, const Bm25Options& options, Bm25Role 
   return embedding.value_or(Bm25Embedding());
 }
 uint32_t IndexOf(std::string_view word) {
-  return Embed(word, Plain(), Bm25Role::kQuery).indices.at(0);
+  return Embed(word, PlainOptions(), Bm25Role::kQuery).indices.at(0);
 }
 
 // Uses published MurmurHash3 values. Clients negate hashes of 2^31 and above.
 TEST(Bm25Test, IndicesMatchFastembed) {
   EXPECT_EQ(IndexOf("hello"), 0x248bfa47u);
   EXPECT_EQ(IndexOf("test"), 0u - 0xba6bd213u);
-  Bm25Options whitespace_options = Plain();
+  Bm25Options whitespace_options = PlainOptions();
   whitespace_options.text = {.tokenizer = Tokenizer::kWhitespace, .lowercase = false};
   const std::string_view text = "Hello,world!";
   EXPECT_EQ(Embed(text, whitespace_options, Bm25Role::kQuery).indices.size(), 1u);
@@ -36,25 +36,25 @@ TEST(Bm25Test, IndicesMatchFastembed) {
 
 TEST(Bm25Test, DocumentWeightsSaturateAndDependOnLength) {
   // "the" occurs twice in a text of average length, so its weight is 2 * 2.2 / (1.2 + 2).
-  const Bm25Embedding found = Embed("the cat sat on the", Plain(), Bm25Role::kDocument);
-  ASSERT_EQ(found.indices.size(), 4u);
-  EXPECT_TRUE(std::is_sorted(found.indices.begin(), found.indices.end()));
-  const auto at = std::find(found.indices.begin(), found.indices.end(), IndexOf("the"));
-  ASSERT_NE(at, found.indices.end());
-  EXPECT_FLOAT_EQ(found.values[at - found.indices.begin()], 1.375f);
+  const Bm25Embedding embedding = Embed("the cat sat on the", PlainOptions(), Bm25Role::kDocument);
+  ASSERT_EQ(embedding.indices.size(), 4u);
+  EXPECT_TRUE(std::is_sorted(embedding.indices.begin(), embedding.indices.end()));
+  const auto at = std::find(embedding.indices.begin(), embedding.indices.end(), IndexOf("the"));
+  ASSERT_NE(at, embedding.indices.end());
+  EXPECT_FLOAT_EQ(embedding.values[at - embedding.indices.begin()], 1.375f);
 
   const Bm25Embedding longer =
-      Embed("the cat sat on the mat and the dog did so too", Plain(), Bm25Role::kDocument);
+      Embed("the cat sat on the mat and the dog did so too", PlainOptions(), Bm25Role::kDocument);
   const auto cat = std::find(longer.indices.begin(), longer.indices.end(), IndexOf("cat"));
   ASSERT_NE(cat, longer.indices.end());
   EXPECT_LT(longer.values[cat - longer.indices.begin()], 1.0f);
 }
 
 TEST(Bm25Test, QueryTermsHaveUnitWeight) {
-  const Bm25Embedding found = Embed("foo bar foo baz bar", Plain(), Bm25Role::kQuery);
-  EXPECT_EQ(found.indices.size(), 3u);
-  EXPECT_THAT(found.values, ElementsAre(1.0f, 1.0f, 1.0f));
-  EXPECT_THAT(Embed("", Plain(), Bm25Role::kQuery).indices, IsEmpty());
+  const Bm25Embedding embedding = Embed("foo bar foo baz bar", PlainOptions(), Bm25Role::kQuery);
+  EXPECT_EQ(embedding.indices.size(), 3u);
+  EXPECT_THAT(embedding.values, ElementsAre(1.0f, 1.0f, 1.0f));
+  EXPECT_THAT(Embed("", PlainOptions(), Bm25Role::kQuery).indices, IsEmpty());
 }
 
 TEST(Bm25Test, DefaultsToEnglish) {
@@ -94,9 +94,9 @@ TEST(Bm25Test, ParsesAndValidatesOptions) {
       {R"({)", "BM25"},
   };
   for (const auto& [json, what] : invalid_cases) {
-    const auto refused = ParseBm25Options(json);
-    EXPECT_EQ(refused.status().code(), absl::StatusCode::kInvalidArgument) << json;
-    EXPECT_THAT(std::string(refused.status().message()), HasSubstr(what)) << json;
+    const auto parsed = ParseBm25Options(json);
+    EXPECT_EQ(parsed.status().code(), absl::StatusCode::kInvalidArgument) << json;
+    EXPECT_THAT(std::string(parsed.status().message()), HasSubstr(what)) << json;
   }
   Bm25Options broken;
   broken.avg_len = 0;

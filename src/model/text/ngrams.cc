@@ -34,7 +34,7 @@ void ForEachRun(TextSegments segments, const IsMember& is_member, const Visit& v
   }
 }
 
-// Returns false if the text is too short to have any.
+// Returns false if the text is shorter than `n` characters.
 bool ForEachNgram(std::string_view text, size_t n, VisitNgram visit) {
   const size_t length = CountCharacters(text);
   for (size_t end = n; end <= length; ++end) {

@@ -30,8 +30,8 @@ void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit);
 
 // Visits the possible parts of segments that may be compounds, which a dictionary lists as one
 // word: the last character of a long ideographic word, which is often a suffix, and both sides of
-// every split of another long word. ICU cannot tell which of these are words, but no query asks for
-// the others.
+// every split of another long word. ICU cannot determine which parts are real words, but the extra
+// tokens are harmless because no query contains them.
 void ForEachCompoundPart(TextSegments segments, VisitNgram visit);
 
 // Visits the n-grams within each run of fragments: a subset of the stored ones. Function words end

@@ -12,7 +12,8 @@
 namespace vectron::net {
 
 // Delivers the call events of one server loop to their handlers. It queues them first, so handlers
-// are never called inline and can be told whether other calls are waiting. Loop thread only.
+// are never called inline and `may_run_inline` can reflect whether other calls are waiting. Loop
+// thread only.
 class CallDispatcher {
  public:
   using Methods = StringMap<const Service::MakeHandler*>;

@@ -96,10 +96,10 @@ TEST(GrpcServerTest, CallsBeyondConnectionLimitFailWithReason) {
   EXPECT_TRUE(Eventually([&] { return Check(third).ok(); }));
 }
 
-// Keeps every call that it gets, like a handler that is slow to notice cancellation.
-class KeepingService final : public Service {
+// Holds every call without finishing it, like a handler that is slow to react to cancellation.
+class HoldingService final : public Service {
  public:
-  KeepingService() : Service("test.Keep") {
+  HoldingService() : Service("test.Keep") {
     AddMethod("Keep", [this] { return std::make_shared<Handler>(this); });
   }
   std::vector<ServerCall*> TakeCalls() {
@@ -109,13 +109,13 @@ class KeepingService final : public Service {
 
  private:
   struct Handler final : CallHandler {
-    explicit Handler(KeepingService* owner) : service(owner) {}
+    explicit Handler(HoldingService* owner) : service(owner) {}
     void OnStart(ServerCall* call) override {
       MutexLock lock(service->mutex_);
       service->calls_.push_back(call);
     }
     void OnRead(bool, bool) override {}
-    KeepingService* service;
+    HoldingService* service;
   };
 
   Mutex mutex_;
@@ -128,7 +128,7 @@ void SendAll(const OwnedFd& fd, std::string_view bytes) {
 
 TEST(GrpcServerTest, RapidResetsCannotOccupyTheServer) {
   using vectron::testing::Http2Peer;
-  KeepingService service;
+  HoldingService service;
   const auto server = *GrpcServer::Start(
       {.listen = "127.0.0.1:0", .streams_per_connection_max = 8, .calls_max = 20}, {&service});
   const OwnedFd fd = Connect(PortOf(server->address()));
@@ -152,7 +152,7 @@ TEST(GrpcServerTest, RapidResetsCannotOccupyTheServer) {
 }
 
 TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerBeforeAnyMessage) {
-  KeepingService service;
+  HoldingService service;
   const auto server = *GrpcServer::Start({.listen = "127.0.0.1:0"}, {&service});
   OwnedFd fd = Connect(PortOf(server->address()));
   vectron::testing::Http2Peer peer;

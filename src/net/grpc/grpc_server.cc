@@ -97,7 +97,7 @@ Status GrpcServer::Build(const GrpcServerOptions& options) {
   const ListenerOptions listening{.listen = options.listen,
                                   .connections_max = options.connections_max,
                                   .refused_connections_max = kRefusedConnectionsMax,
-                                  .unacknowledged_max = options.keepalive_timeout,
+                                  .tcp_user_timeout = options.keepalive_timeout,
                                   .on_refused = options.on_connection_refused};
   const auto on_accept = [this](std::unique_ptr<Stream> stream, const Status& admission) {
     std::make_shared<Http2Connection>(*connection_options_, accept_loop_.get(), std::move(stream))
@@ -128,14 +128,14 @@ void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
   for (const auto& loop : loops_) {
     loop->ForEachConnection([](Connection& connection) { connection.Drain(); });
   }
-  if (!calls_.live.WaitNone(grace)) {
+  if (!calls_.live.WaitUntilDrained(grace)) {
     const grpc::Status cause(grpc::StatusCode::UNAVAILABLE, "the server is shutting down");
     for (const auto& loop : loops_) {
       loop->ForEachConnection([&](Connection& connection) {
         static_cast<Http2Connection&>(connection).AbortCalls(cause);
       });
     }
-    calls_.live.WaitNone();
+    calls_.live.WaitUntilDrained();
   }
   const TimePoint deadline = SystemClock().Now() + kClientCloseTimeout;
   for (const auto& loop : loops_) loop->WaitForConnections(deadline);

@@ -202,9 +202,9 @@ TEST_F(ServedCallsTest, BoundsUnreadResponseBytes) {
   grpc::ChannelArguments arguments;
   arguments.SetInt(GRPC_ARG_HTTP2_BDP_PROBE, 0);
   arguments.SetInt(GRPC_ARG_USE_LOCAL_SUBCHANNEL_POOL, 1);
-  const auto narrow =
+  const auto small_window_channel =
       grpc::CreateCustomChannel(server_->address(), grpc::InsecureChannelCredentials(), arguments);
-  grpc::TemplatedGenericStub<HealthCheckRequest, HealthCheckRequest> stub(narrow);
+  grpc::TemplatedGenericStub<HealthCheckRequest, HealthCheckRequest> stub(small_window_channel);
   grpc::CompletionQueue queue;
   const auto next = [&queue] { return Next(&queue); };
   grpc::ClientContext context;

@@ -91,9 +91,9 @@ std::string DecodeGrpcMessage(std::string_view header) {
   std::string out;
   out.reserve(header.size());
   for (size_t i = 0; i < header.size(); ++i) {
-    const bool is_code = header[i] == '%' && i + 2 < header.size() && digit(header[i + 1]) >= 0 &&
-                         digit(header[i + 2]) >= 0;
-    if (!is_code) {
+    const bool is_escape = header[i] == '%' && i + 2 < header.size() && digit(header[i + 1]) >= 0 &&
+                           digit(header[i + 2]) >= 0;
+    if (!is_escape) {
       out += header[i];
       continue;
     }

@@ -16,7 +16,7 @@ HealthResponse::ServingStatus StatusOf(bool serving) {
   return serving ? HealthResponse::SERVING : HealthResponse::NOT_SERVING;
 }
 
-StringSet WithServer(const std::vector<std::string>& services) {
+StringSet AddEmptyServiceName(const std::vector<std::string>& services) {
   StringSet names(services.begin(), services.end());
   names.insert("");
   return names;
@@ -102,7 +102,7 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
 };
 
 HealthService::HealthService(const std::vector<std::string>& services)
-    : Service(kService), names_(WithServer(services)) {
+    : Service(kService), names_(AddEmptyServiceName(services)) {
   AddUnary<HealthRequest, HealthResponse>(
       "Check", [this](UnaryCall<HealthRequest, HealthResponse>* call) {
         if (!HasService(call->request().service())) {

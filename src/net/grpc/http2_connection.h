@@ -73,7 +73,7 @@ class Http2Connection final : public Http2Transport {
   Http2Stream* Accept(int32_t id, CallHead head);
   void Receive(std::string_view bytes);
   void DispatchEvents();
-  // Pings a silent client. Returns false if it did not respond in time.
+  // Pings an idle client. Returns false if it did not respond in time.
   bool CheckKeepalive(TimePoint now);
 
   const Http2ConnectionOptions& options_;

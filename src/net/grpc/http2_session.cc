@@ -74,7 +74,7 @@ struct Http2Session::Callbacks {
     return 0;
   }
   static int OnFrameNotSent(nghttp2_session*, const nghttp2_frame* frame, int, void* self) {
-    if (frame->hd.type == NGHTTP2_HEADERS) Of(self).OnHeaderLost(frame->hd.stream_id);
+    if (frame->hd.type == NGHTTP2_HEADERS) Of(self).OnHeadersNotSent(frame->hd.stream_id);
     return 0;
   }
   static int OnStreamClosed(nghttp2_session*, int32_t id, uint32_t, void* self) {
@@ -258,9 +258,9 @@ void Http2Session::OnData(int32_t id, std::string_view bytes) {
     return;
   }
   const size_t consumed =
-      WantsInput(*stream) && stream->pending().empty() ? Feed(stream, bytes) : 0;
+      ShouldAssembleInput(*stream) && stream->pending().empty() ? Feed(stream, bytes) : 0;
   stream->pending_.append(bytes.substr(consumed));
-  Count(stream);
+  UpdateBufferedBytes(stream);
   if (received_bytes_.load(std::memory_order_relaxed) > options_.received_bytes_max &&
       stream->counted_bytes_ > kSmallBytes) {
     return Fail(stream, MakeError(Reason::kOverloaded,
@@ -291,7 +291,7 @@ void Http2Session::FeedPending(Http2Stream* stream) {
   stream->pending_.erase(0, std::exchange(stream->pending_begin_, 0));
 }
 
-void Http2Session::Count(Http2Stream* stream) {
+void Http2Session::UpdateBufferedBytes(Http2Stream* stream) {
   const size_t bytes = stream->assembler_.bytes() + stream->pending().size();
   received_bytes_.fetch_add(bytes - stream->counted_bytes_, std::memory_order_relaxed);
   stream->counted_bytes_ = bytes;
@@ -300,7 +300,7 @@ void Http2Session::Count(Http2Stream* stream) {
 void Http2Session::Advance(Http2Stream* stream) {
   using State = MessageAssembler::State;
   MessageAssembler& assembler = stream->assembler_;
-  if (WantsInput(*stream) && assembler.state() == State::kIncomplete) FeedPending(stream);
+  if (ShouldAssembleInput(*stream) && assembler.state() == State::kIncomplete) FeedPending(stream);
   switch (assembler.state()) {
     case State::kTooLarge:
       if (assembler.message_bytes() <= options_.message_bytes_max) {
@@ -322,9 +322,9 @@ void Http2Session::Advance(Http2Stream* stream) {
         *std::exchange(stream->read_target_, nullptr) = assembler.Take();
         Emit(CallEvent::Kind::kRead, stream);
       }
-      return Count(stream);
+      return UpdateBufferedBytes(stream);
     case State::kIncomplete:
-      Count(stream);
+      UpdateBufferedBytes(stream);
       if (!stream->input_ended_ || !stream->pending().empty()) return;
       if (!assembler.is_empty()) {
         return Fail(stream, InvalidArgument("the request ends in the middle of a message"));
@@ -336,7 +336,7 @@ void Http2Session::Advance(Http2Stream* stream) {
 
 // Input stays buffered until the handler reads it, except for the first message, which every
 // handler reads.
-bool Http2Session::WantsInput(const Http2Stream& stream) {
+bool Http2Session::ShouldAssembleInput(const Http2Stream& stream) {
   return stream.read_target_ != nullptr || !stream.had_message_;
 }
 
@@ -354,7 +354,7 @@ void Http2Session::StopInput(Http2Stream* stream) {
   std::string().swap(stream->pending_);
   stream->pending_begin_ = 0;
   stream->assembler_.Drop();
-  Count(stream);
+  UpdateBufferedBytes(stream);
   if (std::exchange(stream->read_target_, nullptr) == nullptr) return;
   Emit(CallEvent::Kind::kReadFailed, stream);
 }
@@ -467,7 +467,7 @@ void Http2Session::SubmitEnd(int32_t id, const grpc::Status& status, uint32_t* f
   SubmitStatus(id, status, /*is_trailer=*/true);
 }
 
-void Http2Session::OnHeaderLost(int32_t id) {
+void Http2Session::OnHeadersNotSent(int32_t id) {
   nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_INTERNAL_ERROR);
 }
 

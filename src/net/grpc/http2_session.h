@@ -162,7 +162,7 @@ class Http2Session {
   // Sends GOAWAY and stops accepting calls. The session ends when its in-flight calls finish.
   void GoAway();
   // Makes the first requests fail with `status`, followed by GOAWAY. After a bare GOAWAY, gRPC
-  // clients would reconnect in a loop until the call's deadline and never learn the reason.
+  // clients would reconnect in a loop until the call's deadline and never report the reason.
   void Refuse(grpc::Status status) { refusal_ = std::move(status); }
   // Called when the connection is gone. Detaches all streams.
   void Close();
@@ -198,18 +198,19 @@ class Http2Session {
   void OnStreamClosed(int32_t id);
   void OnEndSent(int32_t id);
   // Called when nghttp2 failed to send a HEADERS frame.
-  void OnHeaderLost(int32_t id);
+  void OnHeadersNotSent(int32_t id);
   ssize_t ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
 
   Http2Stream* Find(int32_t id) const;
   // Assembles buffered input into messages and delivers them to the call.
   void Advance(Http2Stream* stream);
-  static bool WantsInput(const Http2Stream& stream);
+  static bool ShouldAssembleInput(const Http2Stream& stream);
   static bool IsRequestStalled(Http2Stream* stream, TimePoint now, Duration request_timeout);
   void FeedPending(Http2Stream* stream);
   // Passes bytes to the assembler and reopens the flow-control window by the amount consumed.
   size_t Feed(Http2Stream* stream, std::string_view bytes);
-  void Count(Http2Stream* stream);
+  // Updates the stream's share of the server-wide total of buffered request bytes.
+  void UpdateBufferedBytes(Http2Stream* stream);
   void StopInput(Http2Stream* stream);
   void SubmitResponse(Http2Stream* stream, std::string message);
   void SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer);

@@ -151,7 +151,7 @@ TEST_F(Http2SessionTest, CallCanFinishBeforeRequestEnds) {
   const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("1"), true);
   Exchange();
   Call& call = Accepted();
-  session_.Finish(&call.stream, {grpc::StatusCode::NOT_FOUND, "no such thing"});
+  session_.Finish(&call.stream, {grpc::StatusCode::NOT_FOUND, "not found"});
   Exchange();
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "5");
   EXPECT_EQ(call.events.back(), Kind::kClosed);
@@ -472,12 +472,12 @@ TEST_F(Http2SessionTest, DetectsCongestionWhenClientDoesNotRead) {
   EXPECT_FALSE(session_.IsCongested());
 }
 
-class NarrowHttp2SessionTest : public Http2SessionTest {
+class SmallWindowHttp2SessionTest : public Http2SessionTest {
  protected:
-  NarrowHttp2SessionTest() : Http2SessionTest(1'000) {}
+  SmallWindowHttp2SessionTest() : Http2SessionTest(1'000) {}
 };
 
-TEST_F(NarrowHttp2SessionTest, ResponseWaitsForWindowUpdate) {
+TEST_F(SmallWindowHttp2SessionTest, ResponseWaitsForWindowUpdate) {
   const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
   Exchange();
   Call& call = Accepted();
@@ -520,7 +520,7 @@ TEST(TinyWindowTest, SendsResponseThroughTinyWindow) {
   }
 }
 
-TEST_F(NarrowHttp2SessionTest, AbortResetsPartiallySentResponse) {
+TEST_F(SmallWindowHttp2SessionTest, AbortResetsPartiallySentResponse) {
   const int32_t id = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
   Exchange();
   Call& call = Accepted();

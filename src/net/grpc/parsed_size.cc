@@ -34,8 +34,8 @@ WireFormatLite::WireType WireTypeOf(const FieldDescriptor& field) {
   return WireFormatLite::WireTypeForFieldType(static_cast<WireFormatLite::FieldType>(field.type()));
 }
 
-// Charges what the parser will allocate for the fields up to the limit of `input`. Anything that
-// this scan cannot follow is rejected, because the parser might continue there uncharged.
+// Charges what the parser will allocate for the fields up to the limit of `input`. Input that this
+// scan cannot decode is rejected, because the parser might accept it and allocate uncharged memory.
 Status ChargeFields(const Descriptor& type, int depth, ParsedSizeCharge charge,
                     CodedInputStream* input) {
   if (depth > CodedInputStream::GetDefaultRecursionLimit()) return MalformedMessage();

@@ -14,8 +14,8 @@
 namespace vectron::net {
 namespace {
 
-// Health checks and reflection need no credential, and a stream keeps its request in memory for as
-// long as the client likes. Their requests contain only a name.
+// Health checks and reflection need no credential, and a stream keeps its request in memory until
+// the client closes it. Their requests contain only a name.
 constexpr size_t kPublicMessageBytesMax = 4 << 10;
 
 bool IsPublicMethod(const std::string& method) {

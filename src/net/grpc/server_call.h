@@ -16,7 +16,7 @@ class Http2Connection;
 class ServerCall;
 
 // Counts in-flight calls. Thread-safe.
-class LiveCalls {
+class InFlightCalls {
  public:
   // Returns false if `count_max` calls are already in flight.
   bool TryEnter(size_t count_max) {
@@ -29,12 +29,12 @@ class LiveCalls {
     MutexLock lock(mutex_);
     if (--count_ == 0) drained_.NotifyAll();
   }
-  void WaitNone() {
+  void WaitUntilDrained() {
     MutexLock lock(mutex_);
     while (count_ > 0) drained_.Wait(mutex_);
   }
   // Returns false if calls are still in flight after the timeout.
-  bool WaitNone(Duration timeout) {
+  bool WaitUntilDrained(Duration timeout) {
     const TimePoint until = SystemClock().Now() + timeout;
     MutexLock lock(mutex_);
     while (count_ > 0) {
@@ -111,7 +111,7 @@ class ServerCall {
         : calls_max(calls_max), unread_responses(responses_bytes_max) {}
 
     const size_t calls_max;
-    LiveCalls live;  // Counts each call from acceptance to destruction.
+    InFlightCalls live;  // Counts each call from acceptance to destruction.
     UnreadResponses unread_responses;
     // Request bytes that were received but not yet delivered to handlers.
     std::atomic<size_t> received_bytes{0};
@@ -131,7 +131,7 @@ class ServerCall {
   const std::string& cluster_id() const { return head_.cluster_id; }
   // Converts the client's timeout to a deadline on `clock`, or kNoDeadline if there is none. The
   // timeout counts from now, so call this when the request arrives.
-  Deadline DeadlineBy(const Clock& clock) const {
+  Deadline DeadlineFromNow(const Clock& clock) const {
     return head_.timeout.has_value() ? clock.Now() + *head_.timeout : kNoDeadline;
   }
 
@@ -147,7 +147,7 @@ class ServerCall {
   void Serve(std::shared_ptr<CallHandler> handler);
   // Size of the message that was read.
   size_t ReadBytes() const { return message_->size(); }
-  // Whether that message is compressed, in which case its size says little about its cost.
+  // Whether that message is compressed, in which case its size does not predict its decoding cost.
   bool ReadCompressed() const { return stream_.read_compressed(); }
   // Delivers kRead, after decompressing the message, or kReadFailed. The loop may defer these
   // events.

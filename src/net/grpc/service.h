@@ -71,7 +71,7 @@ class UnaryCall final : public CallHandler {
   void ForbidRunningInline() { may_run_inline_ = false; }
   // Holds the service's own state for this call.
   std::shared_ptr<void>& context() { return context_; }
-  Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
+  Deadline DeadlineFromNow(const Clock& clock) const { return call_->DeadlineFromNow(clock); }
   // Whether the request arrived compressed. Valid while it is parsed.
   bool was_compressed() const { return call_->ReadCompressed(); }
   // Set when the call is cancelled.
@@ -171,7 +171,7 @@ class StreamCall : public CallHandler {
   }
   void Finish(const grpc::Status& status) { call_->Finish(status); }
   const CallHead& head() const { return call_->head(); }
-  Deadline DeadlineBy(const Clock& clock) const { return call_->DeadlineBy(clock); }
+  Deadline DeadlineFromNow(const Clock& clock) const { return call_->DeadlineFromNow(clock); }
   // Whether the message arrived compressed. Valid in Parse.
   bool was_compressed() const { return call_->ReadCompressed(); }
   // True if the last message read was malformed. Valid in OnReadDone and after the last read.

@@ -16,7 +16,7 @@ constexpr size_t kMessageBytesMax = 1024;
 constexpr size_t kDetailsBytesMax = 4800;
 
 // Truncates at a UTF-8 character boundary.
-std::string CutUtf8(std::string_view text, size_t bytes_max) {
+std::string TruncateUtf8(std::string_view text, size_t bytes_max) {
   if (text.size() <= bytes_max) return std::string(text);
   size_t end = bytes_max;
   while (end > 0 && (static_cast<unsigned char>(text[end]) & 0xc0) == 0x80) --end;
@@ -29,7 +29,7 @@ grpc::Status ToGrpcStatus(const Status& status, const google::protobuf::Message*
   if (status.ok()) return grpc::Status::OK;
   const auto code = static_cast<grpc::StatusCode>(status.raw_code());
   const std::string message =
-      CutUtf8({status.message().data(), status.message().size()}, kMessageBytesMax);
+      TruncateUtf8({status.message().data(), status.message().size()}, kMessageBytesMax);
 
   google::rpc::Status wire;
   wire.set_code(status.raw_code());

@@ -19,10 +19,10 @@ TEST(GrpcStatusTest, KeepsReasonMessageAndDetails) {
   EXPECT_EQ(info.reason(), "OVERLOADED");
   EXPECT_EQ(info.domain(), "vectron");
 
-  const Status back = FromGrpcStatus(wire);
-  EXPECT_EQ(ReasonOf(back), Reason::kOverloaded);
-  EXPECT_EQ(back.message(), "too many");
-  EXPECT_EQ(DetailsOf(back), (ErrorDetails{{"retry_after_ms", "50"}}));
+  const Status decoded = FromGrpcStatus(wire);
+  EXPECT_EQ(ReasonOf(decoded), Reason::kOverloaded);
+  EXPECT_EQ(decoded.message(), "too many");
+  EXPECT_EQ(DetailsOf(decoded), (ErrorDetails{{"retry_after_ms", "50"}}));
   EXPECT_TRUE(ToGrpcStatus(OkStatus()).ok());
   EXPECT_TRUE(FromGrpcStatus(grpc::Status::OK).ok());
 }

@@ -24,7 +24,7 @@ class CertificateAuthority {
     net::TlsCredentials credentials = Anonymous();
     credentials.certificate_chain =
         ToPem(Sign(key.get(), root_.get(), NID_subject_alt_name, names).get());
-    credentials.private_key = Written([&](BIO* out) {
+    credentials.private_key = WritePemText([&](BIO* out) {
       return PEM_write_bio_PrivateKey(out, key.get(), nullptr, nullptr, 0, nullptr, nullptr);
     });
     return credentials;
@@ -56,7 +56,7 @@ class CertificateAuthority {
   }
 
   template <typename Write>
-  static std::string Written(Write write) {
+  static std::string WritePemText(Write write) {
     const std::shared_ptr<BIO> out(BIO_new(BIO_s_mem()), BIO_free);
     VECTRON_CHECK(write(out.get()) == 1);
     char* bytes = nullptr;
@@ -64,7 +64,7 @@ class CertificateAuthority {
     return {bytes, size};
   }
   static std::string ToPem(X509* certificate) {
-    return Written([&](BIO* out) { return PEM_write_bio_X509(out, certificate); });
+    return WritePemText([&](BIO* out) { return PEM_write_bio_X509(out, certificate); });
   }
 
   const Key key_ = NewKey();

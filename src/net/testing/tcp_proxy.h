@@ -38,7 +38,7 @@ class TcpProxy {
     thread_ = std::make_unique<Thread>("proxy", ThreadPriority::kNormal, [this] { Run(); });
   }
   ~TcpProxy() {
-    Do([this] { stop_requested_ = true; });
+    RunOnProxyThread([this] { stop_requested_ = true; });
     thread_->Join();
   }
 
@@ -46,18 +46,18 @@ class TcpProxy {
 
   // Stops forwarding in both directions, on existing and new connections.
   void Stall() {
-    Do([this] { is_stalled_ = true; });
+    RunOnProxyThread([this] { is_stalled_ = true; });
   }
   void Unstall() {
-    Do([this] { is_stalled_ = false; });
+    RunOnProxyThread([this] { is_stalled_ = false; });
   }
   // Closes all connections.
   void Break() {
-    Do([this] { pairs_.clear(); });
+    RunOnProxyThread([this] { pairs_.clear(); });
   }
   // Closes all connections after every `bytes` sent to the server, up to `times` times.
   void BreakAfter(size_t bytes, int times = 1) {
-    Do([this, bytes, times] {
+    RunOnProxyThread([this, bytes, times] {
       break_after_bytes_ = bytes;
       bytes_left_ = bytes;
       breaks_left_ = times;
@@ -74,7 +74,7 @@ class TcpProxy {
   };
 
   // Runs `change` on the proxy thread and waits for it to finish.
-  void Do(std::function<void()> change) {
+  void RunOnProxyThread(std::function<void()> change) {
     MutexLock lock(mutex_);
     change_ = std::move(change);
     eventfd_write(wake_.get(), 1);

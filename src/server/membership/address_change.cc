@@ -30,7 +30,7 @@ bool HasOnlyNewPeers(const ServeConfig& config, const Identity& identity) {
          });
 }
 
-Status BecomeCopy(const std::string& name, Identity* identity) {
+Status AssignCopyClusterId(const std::string& name, Identity* identity) {
   const std::string original =
       std::exchange(identity->cluster_id, ClusterIdOfCopy(identity->cluster_id, name));
   VECTRON_LOG_WARN("starting as part of a copy of cluster {}, with the new cluster id {}", original,
@@ -46,7 +46,7 @@ Status ResolveAddressChange(const ServeConfig& config, Identity* identity) {
   if (identity->node == NodeId()) return OkStatus();
   if (!config.copy_name.empty() &&
       identity->cluster_id != ClusterIdOfCopy(identity->cluster_id, config.copy_name)) {
-    return BecomeCopy(config.copy_name, identity);
+    return AssignCopyClusterId(config.copy_name, identity);
   }
   if (recorded.empty() || recorded == identity->address || recorded == config.moved_from) {
     return OkStatus();
@@ -58,12 +58,12 @@ Status ResolveAddressChange(const ServeConfig& config, Identity* identity) {
     const std::string peers = fmt::format("{}", fmt::join(config.peers, ","));
     const std::string name = fmt::format("{:016x}", XXH3_64bits(peers.data(), peers.size()));
     VECTRON_LOG_WARN(
-        "--peers has only new addresses, so this data directory is taken for a copy, which cannot "
+        "--peers has only new addresses, so this data directory is treated as a copy, which cannot "
         "reach the original nodes. If the node has only moved, restart it with --moved-from {}. If "
         "the copy has already become ready, that has no effect: restart the other nodes with "
         "--copy-name {} instead",
         recorded, name);
-    return BecomeCopy(name, identity);
+    return AssignCopyClusterId(name, identity);
   }
   return InvalidArgument(fmt::format(
       "{0} belongs to node {1} of cluster {2} at {3}, but this process advertises {4}. If that "

@@ -70,7 +70,7 @@ TEST_F(AddressChangeTest, NodesWithTheSameNewPeersFormOneCopy) {
   EXPECT_NE(StartAt("x", {"x:1", "z:1"}), copy);
 }
 
-TEST_F(AddressChangeTest, MemberThatWasLeftBehindFollowsACopyByItsName) {
+TEST_F(AddressChangeTest, MemberAtItsOldAddressJoinsACopyByName) {
   const std::string copy = StartAt("x", {"x:1", "y:1"});
   config_.copy_name = copy.substr(copy.find('/') + 1);
   EXPECT_EQ(StartAt("a", {"a:1", "y:1"}), copy);

@@ -22,7 +22,7 @@ std::string AddressesPath(const std::string& dir) { return dir + "/addresses"; }
 // Identifies the context in which host names were resolved. Changes when the directory is copied
 // (FORMAT is written once, so it keeps its inode) or when a volume snapshot is mounted under
 // different DNS search domains.
-std::string NamingScope(const std::string& dir) {
+std::string DnsScope(const std::string& dir) {
   struct stat format {};
   stat((dir + "/FORMAT").c_str(), &format);
   std::string scope = std::to_string(format.st_ino);
@@ -43,7 +43,7 @@ StatusOr<net::Resolver::HostIps> ReadAddresses(const std::string& dir) {
   std::istringstream in{std::string(text)};
   std::string scope;
   std::getline(in, scope);
-  if (scope != NamingScope(dir)) return ips;
+  if (scope != DnsScope(dir)) return ips;
   for (std::string kind; in >> kind;) {
     auto& [host, ip] = ips.emplace_back();
     in >> std::quoted(host) >> std::quoted(ip);
@@ -63,7 +63,7 @@ net::Resolver::HostIps LoadAddresses(const std::string& dir) {
 
 Status SaveAddresses(const std::string& dir, const net::Resolver::HostIps& ips) {
   std::ostringstream out;
-  out << NamingScope(dir) << '\n';
+  out << DnsScope(dir) << '\n';
   for (const auto& [host, ip] : ips) {
     out << "ip " << std::quoted(host) << ' ' << std::quoted(ip) << '\n';
   }

@@ -13,7 +13,7 @@ namespace vectron::server {
 // Empty if the file is missing or unreadable. Also empty if the directory was copied or the DNS
 // search domains have changed: the same names may then belong to a restored copy of the cluster.
 net::Resolver::HostIps LoadAddresses(const std::string& dir);
-// Atomic and durable. DISK_FULL, INTERNAL.
+// Atomic and durable. Errors: DISK_FULL, INTERNAL.
 Status SaveAddresses(const std::string& dir, const net::Resolver::HostIps& ips);
 
 }  // namespace vectron::server

@@ -11,7 +11,7 @@
 namespace vectron::server {
 namespace {
 
-using Responses = std::map<std::string, std::optional<Candidate>>;
+using Responses = std::map<std::string, std::optional<BootstrapState>>;
 
 bool IsInitialMember(StoreId store, const std::vector<Peer>& initial_members) {
   return std::any_of(initial_members.begin(), initial_members.end(),
@@ -19,7 +19,7 @@ bool IsInitialMember(StoreId store, const std::vector<Peer>& initial_members) {
 }
 
 // After voting, a node only waits for the others to cast the same vote.
-NextStep StepAfterVoting(const Candidate& self, const Responses& responses) {
+NextStep StepAfterVoting(const BootstrapState& self, const Responses& responses) {
   std::vector<std::string> missing;
   for (const auto& [address, response] : responses) {
     if (!response.has_value()) {
@@ -39,7 +39,7 @@ NextStep StepAfterVoting(const Candidate& self, const Responses& responses) {
   return Wait{fmt::format("waiting for {} to bootstrap the cluster", fmt::join(missing, ", "))};
 }
 
-std::vector<Peer> InitialMembersOf(const Candidate& self, const Responses& responses) {
+std::vector<Peer> InitialMembersOf(const BootstrapState& self, const Responses& responses) {
   std::vector<Peer> initial_members = {{NodeId(), self.store, self.address, self.roles}};
   for (const auto& [address, response] : responses) {
     initial_members.push_back({NodeId(), response->store, address, response->roles});
@@ -53,7 +53,7 @@ std::vector<Peer> InitialMembersOf(const Candidate& self, const Responses& respo
 
 }  // namespace
 
-NextStep NextBootstrapStep(const Candidate& self, const Responses& responses) {
+NextStep NextBootstrapStep(const BootstrapState& self, const Responses& responses) {
   if (!self.voted_for.empty()) return StepAfterVoting(self, responses);
   std::vector<std::string> missing;
   for (const auto& [address, response] : responses) {

@@ -22,7 +22,7 @@ struct Peer {
 };
 
 // The bootstrap state that a node advertises to the other initial members.
-struct Candidate {
+struct BootstrapState {
   std::string address;  // as listed in --peers
   StoreId store;
   std::vector<std::string> configured_peers;  // its --peers list
@@ -34,7 +34,7 @@ struct Candidate {
   bool has_cluster = false;
   cluster::Roles roles = {};
 
-  bool operator==(const Candidate&) const = default;
+  bool operator==(const BootstrapState&) const = default;
 };
 
 // The possible next steps of the bootstrap protocol.
@@ -52,17 +52,17 @@ using NextStep = std::variant<Wait, BootstrapVote, StartCluster, Join>;
 
 // Returns the next step of the bootstrap protocol, by which nodes started with the same --peers
 // list form exactly one cluster despite lost or delayed messages and wiped data directories.
-// `responses` holds the latest state received from each other node, if any. Pure.
+// `responses` holds the latest state received from each other node, if any. No side effects.
 //
-// Once a node has heard from all peers, it votes for the set of stores that it saw. It starts the
-// cluster when all of them have cast the same vote. Each store votes once and the vote must be
+// Once all peers have responded, a node votes for the set of their stores and its own. It starts
+// the cluster when all of them have cast the same vote. Each store votes once and the vote must be
 // unanimous, so two clusters cannot share a store. A wiped data directory is a new store: it
 // appears in no vote, and joins the cluster that the others have started.
 //
 // Nodes with the placement role are ordered first, because the first initial members form the
 // placement group.
-NextStep NextBootstrapStep(const Candidate& self,
-                           const std::map<std::string, std::optional<Candidate>>& responses);
+NextStep NextBootstrapStep(const BootstrapState& self,
+                           const std::map<std::string, std::optional<BootstrapState>>& responses);
 
 // Derives the cluster id from the initial members' store ids, so that all compute the same one.
 std::string ClusterIdOf(const std::vector<Peer>& initial_members);

@@ -13,8 +13,8 @@ const std::vector<std::string> kAddresses = {"a:1", "b:1", "c:1"};
 
 // A simulated node: its own state and the latest state it received from each peer.
 struct Process {
-  Candidate state;
-  std::map<std::string, std::optional<Candidate>> responses;
+  BootstrapState state;
+  std::map<std::string, std::optional<BootstrapState>> responses;
   std::string joined;  // the address that it joined through, if it did not bootstrap
 };
 
@@ -29,9 +29,9 @@ class BootstrapSimulation {
     Process& process = processes_[address];
     process = {};
     process.state = {address, StoreId(next_store_++), kAddresses, {}, false};
-    ForgetResponses(address);
+    ClearResponses(address);
   }
-  void ForgetResponses(const std::string& address) {
+  void ClearResponses(const std::string& address) {
     for (const std::string& other : kAddresses) {
       if (other != address) processes_[address].responses[other].reset();
     }
@@ -98,7 +98,6 @@ TEST(BootstrapTest, WipedDirectoriesNeverCreateASecondCluster) {
   int bootstrapped_count = 0;
   for (uint64_t seed = 1; seed <= 2'000; ++seed) {
     BootstrapSimulation simulation(seed);
-    std::set<std::string> emptied;
     for (int i = 0; i < 400; ++i) {
       simulation.StepAtRandom();
       const std::string& address = kAddresses[simulation.random().Below(3)];
@@ -130,26 +129,26 @@ TEST(BootstrapTest, WaitsForMissingPeerAndNamesIt) {
 }
 
 TEST(BootstrapTest, PlacementNodesAreOrderedFirst) {
-  const auto candidate = [](const std::string& address, uint64_t store, bool placement) {
-    return Candidate{address, StoreId(store), kAddresses, {}, false, {placement, true, true}};
+  const auto state_of = [](const std::string& address, uint64_t store, bool placement) {
+    return BootstrapState{address, StoreId(store), kAddresses, {}, false, {placement, true, true}};
   };
-  const Candidate a = candidate("a:1", 1, false);
-  const std::map<std::string, std::optional<Candidate>> others = {
-      {"b:1", candidate("b:1", 2, false)}, {"c:1", candidate("c:1", 3, true)}};
+  const BootstrapState a = state_of("a:1", 1, false);
+  const std::map<std::string, std::optional<BootstrapState>> others = {
+      {"b:1", state_of("b:1", 2, false)}, {"c:1", state_of("c:1", 3, true)}};
   const NextStep step = NextBootstrapStep(a, others);
   ASSERT_TRUE(std::holds_alternative<BootstrapVote>(step));
   const std::vector<Peer>& initial_members = std::get<BootstrapVote>(step).initial_members;
   EXPECT_EQ(initial_members[0], (Peer{NodeId(1), StoreId(3), "c:1", {true, true, true}}));
   EXPECT_EQ(initial_members[1], (Peer{NodeId(2), StoreId(1), "a:1", {false, true, true}}));
 
-  const NextStep without_placement = NextBootstrapStep(a, {{"b:1", candidate("b:1", 2, false)}});
+  const NextStep without_placement = NextBootstrapStep(a, {{"b:1", state_of("b:1", 2, false)}});
   ASSERT_TRUE(std::holds_alternative<Wait>(without_placement));
   EXPECT_NE(std::get<Wait>(without_placement).reason.find("--roles"), std::string::npos);
 }
 
 TEST(BootstrapTest, ReportsMismatchedPeersAndCopiedDirectories) {
-  Candidate self{"a:1", StoreId(1), kAddresses, {}, false};
-  Candidate other{"b:1", StoreId(2), {"a:1", "b:1"}, {}, false};
+  BootstrapState self{"a:1", StoreId(1), kAddresses, {}, false};
+  BootstrapState other{"b:1", StoreId(2), {"a:1", "b:1"}, {}, false};
   const auto reason = [&] {
     const NextStep step = NextBootstrapStep(self, {{"b:1", other}});
     return std::holds_alternative<Wait>(step) ? std::get<Wait>(step).reason : "";

@@ -21,25 +21,25 @@ constexpr std::chrono::milliseconds kHelloPeriod{100};
 constexpr std::chrono::milliseconds kHelloTimeout{1500};
 constexpr std::chrono::seconds kRegisterTimeout{5};
 
-Candidate CandidateOf(const std::string& address, const cluster::ProcessHello& hello) {
-  Candidate candidate;
-  candidate.address = address;
-  candidate.store = hello.store;
-  candidate.configured_peers = hello.initial_members;
-  candidate.has_cluster = hello.node != NodeId();
-  candidate.roles = hello.roles;
-  if (hello.initial_member_stores.size() != hello.initial_members.size()) return candidate;
+BootstrapState BootstrapStateOf(const std::string& address, const cluster::ProcessHello& hello) {
+  BootstrapState state;
+  state.address = address;
+  state.store = hello.store;
+  state.configured_peers = hello.initial_members;
+  state.has_cluster = hello.node != NodeId();
+  state.roles = hello.roles;
+  if (hello.initial_member_stores.size() != hello.initial_members.size()) return state;
   for (size_t i = 0; i < hello.initial_members.size(); ++i) {
-    candidate.voted_for.push_back(
+    state.voted_for.push_back(
         {NodeId(i + 1), hello.initial_member_stores[i], hello.initial_members[i]});
     if (i < hello.initial_member_roles.size())
-      candidate.voted_for.back().roles = hello.initial_member_roles[i];
+      state.voted_for.back().roles = hello.initial_member_roles[i];
   }
-  return candidate;
+  return state;
 }
 
 // A random id of this run of the process.
-uint64_t ThisInstance() {
+uint64_t ProcessInstanceId() {
   static const uint64_t instance = RandomSeed();
   return instance;
 }
@@ -73,7 +73,7 @@ Status ClusterJoiner::Poll(Identity* identity) {
 }
 
 Status ClusterJoiner::Save(const Identity& identity) {
-  // Persist before advertising: a bootstrap vote must never be forgotten.
+  // Persist before advertising: a bootstrap vote must survive a crash.
   VECTRON_RETURN_IF_ERROR(SaveIdentity(options_.dir, identity));
   if (environment_.hello != nullptr) {
     environment_.hello->Set(
@@ -144,19 +144,20 @@ Status ClusterJoiner::CheckVersions(const Identity& identity) const {
 Status ClusterJoiner::CheckPeer(const std::string& address, const cluster::ProcessHello& hello,
                                 const Identity& identity) const {
   if (hello.store == identity.store && hello.cluster_id == identity.cluster_id &&
-      hello.instance != ThisInstance()) {
+      hello.instance != ProcessInstanceId()) {
     return InvalidArgument(fmt::format(
         "{} duplicates the data directory of the node running at {}: both are node {} of cluster "
         "{}. Stop the other process, or start this one with --copy-name or an empty data directory",
         options_.dir, address, identity.node.value(), identity.cluster_id));
   }
-  // For a node with peers, a foreign node at one address is just one unreachable peer. Only a
-  // standalone node that is configured to join another cluster is certainly misconfigured.
+  // For a node with peers, a node of another cluster at one address only counts as an unreachable
+  // peer. Only a standalone node that is configured to join another cluster is certainly
+  // misconfigured.
   if (identity.initial_members.size() != 1 || identity.known_nodes().size() > 1) return OkStatus();
-  const bool is_named =
+  const bool is_configured =
       std::find(options_.peers.begin(), options_.peers.end(), address) != options_.peers.end() ||
       std::find(options_.join.begin(), options_.join.end(), address) != options_.join.end();
-  if (!is_named || hello.cluster_id.empty() || hello.cluster_id == identity.cluster_id) {
+  if (!is_configured || hello.cluster_id.empty() || hello.cluster_id == identity.cluster_id) {
     return OkStatus();
   }
   return InvalidArgument(
@@ -187,16 +188,16 @@ std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity) {
 
 Status ClusterJoiner::Bootstrap(Identity* identity) {
   SendHellos(options_.peers, {.advertises_address = true});
-  std::map<std::string, std::optional<Candidate>> others;
+  std::map<std::string, std::optional<BootstrapState>> others;
   {
     MutexLock lock(responses_->mutex);
     for (const auto& [address, hello] : responses_->hellos) {
       others[address] =
-          hello.has_value() ? std::optional(CandidateOf(address, *hello)) : std::nullopt;
+          hello.has_value() ? std::optional(BootstrapStateOf(address, *hello)) : std::nullopt;
     }
   }
-  const Candidate self{options_.self.addresses.internal, identity->store, options_.peers,
-                       identity->initial_members,        false,           options_.self.roles};
+  const BootstrapState self{options_.self.addresses.internal, identity->store, options_.peers,
+                            identity->initial_members,        false,           options_.self.roles};
   const NextStep step = NextBootstrapStep(self, others);
   if (const auto* vote = std::get_if<BootstrapVote>(&step)) {
     identity->initial_members = vote->initial_members;
@@ -314,7 +315,7 @@ void ClusterJoiner::Register(StoreId store) {
 cluster::ProcessHello HelloOf(const Identity& identity, const std::vector<std::string>& peers,
                               const cluster::Roles& roles, const VersionRange& versions) {
   cluster::ProcessHello hello;
-  hello.instance = ThisInstance();
+  hello.instance = ProcessInstanceId();
   hello.versions = versions;
   hello.cluster_version = identity.cluster_version;
   hello.roles = roles;

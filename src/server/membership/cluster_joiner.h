@@ -43,7 +43,7 @@ class ClusterJoiner {
   Status Poll(Identity* identity);
 
   // For a member that cannot reach its peers: returns the peers found so far at the configured or
-  // remembered addresses. Probes those addresses again periodically.
+  // saved addresses. Probes those addresses again periodically.
   std::vector<Peer> FindPeers(const Identity& identity);
 
  private:
@@ -61,7 +61,7 @@ class ClusterJoiner {
   Status Bootstrap(Identity* identity);
   Status FinishBootstrap(Identity* identity);
   Status Join(const std::vector<std::string>& addresses, Identity* identity);
-  // A stateless gateway only learns the cluster id and the addresses of placement.
+  // A stateless gateway only obtains the cluster id and the addresses of placement.
   Status AttachGateway(Identity* identity);
   // Picks the cluster that most responding seeds belong to, and passes its placement addresses to
   // the client. From then on, calls reach only that cluster. UNAVAILABLE until there is one.

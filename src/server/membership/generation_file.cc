@@ -23,7 +23,7 @@ constexpr std::chrono::minutes kPeriod{5};
 
 StatusOr<GenerationFile::State> GenerationFile::Load(const std::string& path) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
-  // Without a file, there is no generation for placement to acknowledge first.
+  // Without a file there is no previous generation, so the first one needs no acknowledgment.
   if (!file.has_value()) return State{{}, true};
   VECTRON_ASSIGN_OR_RETURN(const std::string_view text,
                            UnwrapChecked(kGenerationMagic, kGenerationFormat, *file, path));

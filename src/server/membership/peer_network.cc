@@ -25,7 +25,7 @@ StatusOr<std::unique_ptr<PeerNetwork>> PeerNetwork::Start(const ServeConfig& con
   const bool is_stateless = identity.store == StoreId();
   if (!is_stateless) network->saved_ips_ = LoadAddresses(config.data_dir);
   for (const auto& [host, ip] : network->saved_ips_) {
-    network->identity_->resolver().Learn(host, ip, net::Resolver::Source::kObserved);
+    network->identity_->resolver().RecordIp(host, ip, net::Resolver::Source::kObserved);
   }
   cluster::PeerChannels::Options channels;
   channels.identity = network->identity_;
@@ -74,7 +74,7 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
   options.identity = identity_;
   options.self = {
       identity.cluster_id, {identity.node, identity.store}, internal_address(), config_.versions()};
-  // Use the remembered addresses until a map arrives.
+  // Use the saved addresses until a map arrives.
   directory_.Update(NodesOf(identity.known_nodes()));
   // Another node may now be at this node's previous address, and must be treated as a remote peer.
   directory_.Relocate(identity.node, identity.store, internal_address());
@@ -85,7 +85,7 @@ Status PeerNetwork::StartTransport(const Identity& identity, MetricsRegistry* me
 }
 
 Status PeerNetwork::PersistAddresses() {
-  net::Resolver::HostIps current = identity_->resolver().Observed();
+  net::Resolver::HostIps current = identity_->resolver().ObservedIps();
   if (current == saved_ips_) return OkStatus();
   VECTRON_RETURN_IF_ERROR(SaveAddresses(config_.data_dir, current));
   saved_ips_ = std::move(current);

@@ -38,7 +38,7 @@ class PeerNetwork {
   // Records that `peer` responded at its address, overriding the cluster map.
   void Relocate(const Peer& peer);
 
-  // Saves what was learned about peers' addresses, if it has changed. DISK_FULL, INTERNAL.
+  // Saves the peers' observed IP addresses if they have changed. Errors: DISK_FULL, INTERNAL.
   Status PersistAddresses();
 
   // The address at which other nodes reach this one; empty if there is no listener.

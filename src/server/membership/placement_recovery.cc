@@ -75,8 +75,8 @@ bool AreLostNodesRemoved(const placement::RecoverySurvey& survey) {
 }
 
 // A recovering node serves no map, so two nodes that recover at once both fail this step.
-void ConsultNodes(const Identity& identity, cluster::PeerChannels* channels,
-                  placement::RecoverySurvey* survey) {
+void CollectPeerMaps(const Identity& identity, cluster::PeerChannels* channels,
+                     placement::RecoverySurvey* survey) {
   const Deadline deadline = SystemClock().Now() + kSurveyTimeMax;
   while (!AreLostNodesRemoved(*survey) && SystemClock().Now() < deadline) {
     const std::vector<cluster::NodeInfo> nodes = placement::UnconsultedNodes(*survey);
@@ -101,7 +101,7 @@ void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoverySurvey* 
   for (const auto& [node, hello] : hellos) survey->running.insert(node);
 }
 
-// Catches members that only this node cannot reach, because the call is relayed by other nodes.
+// The call is relayed by other nodes, so it also detects a quorum that only this node cannot reach.
 Status CheckPlacementIsDown(cluster::PlacementApi* api) {
   const auto map = SyncCall<cluster::ClusterMapPtr>(
       [api](auto done) { api->GetMap(SystemClock().Now() + kSurveyCallTimeout, std::move(done)); });
@@ -122,7 +122,7 @@ Status RecordPlacementReplica(const std::string& data_dir, ReplicaId replica, Id
   return SaveIdentity(data_dir, *identity);
 }
 
-// Fills in what the data directory knows.
+// Fills in the survey fields that come from the local data directory.
 Status SurveyLocalState(const std::string& data_dir, const cluster::ClusterMapPtr& checkpointed,
                         const Identity& identity, placement::RecoverySurvey* survey) {
   survey->survivor = {identity.placement_replica, identity.node};
@@ -151,15 +151,15 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
   cluster::ClusterMapPtr checkpointed;
   if (in_log != ReplicaId()) {
     VECTRON_ASSIGN_OR_RETURN(checkpointed, placement::LoadCheckpointedMap(options.dir));
-    const std::vector<cluster::ShardReplica> alone = {{in_log, identity->node}};
-    if (was_interrupted && checkpointed->placement.replicas == alone) {
+    const std::vector<cluster::ShardReplica> only_self = {{in_log, identity->node}};
+    if (was_interrupted && checkpointed->placement.replicas == only_self) {
       return RecordPlacementReplica(config.data_dir, in_log, identity);
     }
   }
   placement::RecoverySurvey survey;
   survey.lost.insert(config.lost_nodes.begin(), config.lost_nodes.end());
   VECTRON_RETURN_IF_ERROR(SurveyLocalState(config.data_dir, checkpointed, *identity, &survey));
-  ConsultNodes(*identity, network->channels(), &survey);
+  CollectPeerMaps(*identity, network->channels(), &survey);
   if (AreLostNodesRemoved(survey)) {
     VECTRON_LOG_WARN("ignoring --recover-placement: the lost nodes have already been removed");
     return OkStatus();

@@ -8,13 +8,13 @@
 #include "server/membership/identity.h"
 #include "server/membership/peer_network.h"
 
-// A node's part in recovering the placement group from a permanent loss of quorum (ADR 64).
+// The node-level steps for recovering the placement group from a permanent loss of quorum (ADR 64).
 
 namespace vectron::server {
 
 // Carries out --recover-placement, if it names this node and the lost nodes have not been removed
 // yet. Call after the Raft host has opened and before the placement member starts. Blocks while it
-// consults the other nodes. Updates and saves `identity`.
+// fetches the other nodes' cluster maps. Updates and saves `identity`.
 //
 // Returns INVALID_ARGUMENT, without any effect, if a safety check fails or --accept-data-loss is
 // missing. After any other error or a crash, it must be called again.

@@ -76,9 +76,9 @@ bool NeedsRepair(const Group& group, const cluster::ClusterStatus& status, NodeI
   return is_eligible && (VotersOf(group, self).count < target || HasReplacedVoter(group, status));
 }
 
-// Explains why no shard responded to this node; OK if no other node would do better.
-Status Diagnose(const cluster::ClusterStatus& status, const cluster::Roles& roles,
-                const Status& failure) {
+// Explains why no shard responded to this node. Returns OK if the outage affects all nodes equally.
+Status DiagnoseProbeFailure(const cluster::ClusterStatus& status, const cluster::Roles& roles,
+                            const Status& failure) {
   bool has_shards = false;
   for (const Group& group : status.groups) {
     if (group.group == kPlacementGroup) continue;
@@ -153,7 +153,8 @@ Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
     } else if (voters.has_quorum()) {
       reasons.push_back(fmt::format("{} is being re-replicated", NameOf(group.group)));
     } else if (status.nodes.back().info.node == self_ && HasReplacedVoter(group, status)) {
-      // Stops a rolling replacement before it destroys more. Only the newest node is held back.
+      // Pauses a rolling node replacement before more replicas are lost. Only the newest node
+      // reports not ready.
       reasons.push_back(
           fmt::format("{} has lost its quorum and cannot be re-replicated: see `vectron admin "
                       "status`",
@@ -179,13 +180,13 @@ Status ReadinessChecker::CheckServing(const cluster::ClusterStatus& local) {
   const Status probed = ProbeShards(local);
   if (probed.ok()) return probed;
   const StatusOr<cluster::ClusterStatus> status = environment_.placement_status();
-  if (status.ok()) return Diagnose(*status, roles_, probed);
+  if (status.ok()) return DiagnoseProbeFailure(*status, roles_, probed);
   return NotReady(fmt::format("neither a shard nor placement is reachable: {}",
                               std::string(status.status().message())));
 }
 
 Status ReadinessChecker::ProbeShards(const cluster::ClusterStatus& status) {
-  // In a healthy cluster this one read is the whole cost of a check.
+  // In a healthy cluster a check needs only this one read.
   if (last_good_probe_.has_value() && environment_.probe({*last_good_probe_}).front().ok()) {
     return OkStatus();
   }

@@ -16,11 +16,11 @@ namespace vectron::server {
 // Decides what /readyz and the gRPC health service report (ADR 46). A node is ready when
 //
 //   1. it has recovered: every Raft group that existed at its start has regained the redundancy
-//      that the restart, or the loss of the node's disk, took away; and
+//      that it had before the restart or the loss of the node's disk; and
 //   2. it can serve: a linearizable read of some shard succeeds from here.
 //
-// A group that is unavailable to every node counts against neither condition, so it cannot empty a
-// load balancer's pool. Not thread-safe.
+// A group that is unavailable to every node is ignored by both conditions, so that it cannot take
+// all nodes out of a load balancer. Not thread-safe.
 class ReadinessChecker {
  public:
   // A linearizable read of one replica.
@@ -52,7 +52,7 @@ class ReadinessChecker {
  private:
   Status CheckRecovered(const cluster::ClusterStatus& local);
   Status CheckServing(const cluster::ClusterStatus& local);
-  // The last error if no probed shard responds.
+  // Returns the last error if no probed shard responds.
   Status ProbeShards(const cluster::ClusterStatus& status);
 
   const NodeId self_;

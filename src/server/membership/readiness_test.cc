@@ -102,7 +102,7 @@ TEST_F(ReadinessTest, NewNodeWaitsForMissingReplicasButNotForRebalancing) {
   EXPECT_FALSE(Start(4).Check().ok());
 }
 
-TEST_F(ReadinessTest, ReplacementStopsAtTheLastCopy) {
+TEST_F(ReadinessTest, ReplacementNodeIsNotReadyAfterQuorumLoss) {
   LoseQuorum(1);
   status_.groups.resize(2);
   status_.groups[0].replicas[2].info.node = NodeId(4);
@@ -155,7 +155,7 @@ TEST_F(ReadinessTest, GatewayWaitsForTheFirstWorker) {
   EXPECT_TRUE(Start(1, {.worker = false}).Check().ok());
 }
 
-TEST_F(ReadinessTest, GatewayCutOffFromHealthyShardsIsNotReady) {
+TEST_F(ReadinessTest, GatewayPartitionedFromHealthyShardsIsNotReady) {
   ReadinessChecker checker = Start(0);
   EXPECT_TRUE(checker.Check().ok());
   failing_ = {GroupId(16), GroupId(17)};

@@ -666,8 +666,8 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::Sample(
   return ordered;
 }
 
-FilterSubject SubjectOf(const PointId& id, const RecordView& record, const Schema& schema) {
-  FilterSubject subject{&id, record.payload, {}};
+FilterInput SubjectOf(const PointId& id, const RecordView& record, const Schema& schema) {
+  FilterInput subject{&id, record.payload, {}};
   const RecordHeader live = LiveHeader(record.header, schema);
   for (size_t number = 0; number < schema.size(); ++number) {
     if (live.Has(number)) subject.vector_names.push_back(schema.vector(number).name);

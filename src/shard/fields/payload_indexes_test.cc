@@ -137,7 +137,7 @@ class FilteredShardTest : public ShardFixture {
     const Filter parsed = *CompileFilter(filter);
     std::set<PointId> ids;
     for (const auto& [id, stored] : model_.points()) {
-      FilterSubject subject{&id, stored.point.payload, {}};
+      FilterInput subject{&id, stored.point.payload, {}};
       for (const NamedVector& vector : stored.point.vectors) {
         subject.vector_names.push_back(vector.name);
       }

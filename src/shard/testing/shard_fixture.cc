@@ -50,7 +50,7 @@ struct ModelWriter {
   // Returns true if the stored point matches the condition.
   bool Passes(const PointId& id, const FilterRef& condition) const {
     const Point& point = points->at(id).point;
-    FilterSubject subject{&id, point.payload, {}};
+    FilterInput subject{&id, point.payload, {}};
     for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
     const ModelIdSets model_sets(*id_sets);
     subject.id_sets = &model_sets;

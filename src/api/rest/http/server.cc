@@ -37,7 +37,7 @@ Status HttpServer::Start() {
   const int count = ThreadCount(context_->options.thread_count);
   for (int i = 0; i < count; ++i) {
     VECTRON_ASSIGN_OR_RETURN(auto loop, net::EventLoop::Start({.name = fmt::format("http-{}", i),
-                                                               .survives_exceptions = true}));
+                                                               .catches_exceptions = true}));
     loops_.push_back(std::move(loop));
   }
   const auto on_accept = [this](std::unique_ptr<net::Stream> stream, const Status& admission) {

@@ -22,7 +22,7 @@ namespace vectron::api::rest {
 namespace {
 
 bool Passes(const Filter& filter, const Point& point, const IdSets* id_sets = nullptr) {
-  FilterSubject subject{&point.id, point.payload, {}, id_sets};
+  FilterInput subject{&point.id, point.payload, {}, id_sets};
   for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
   return Matches(filter, subject).value_or(false);
 }

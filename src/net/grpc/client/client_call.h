@@ -21,7 +21,7 @@ struct CallEnd {
   // The server's status, or a transport error.
   grpc::Status status;
   // False if the server definitely did not process the call, because it never had the full request.
-  bool maybe_served = true;
+  bool maybe_processed = true;
 };
 
 // Base class for one outgoing call. The connection pulls request messages from it and delivers
@@ -46,7 +46,7 @@ class ClientCall {
   ClientCall(const ClientCall&) = delete;
   ClientCall& operator=(const ClientCall&) = delete;
 
-  // Signals that TakeNext has something new to return. May be called from any thread.
+  // Signals that TakeNext has a new result. May be called from any thread.
   void Resume();
 
  protected:

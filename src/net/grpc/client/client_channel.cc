@@ -20,7 +20,7 @@ constexpr std::chrono::milliseconds kDialStagger{50};
 
 // Returns the outcome of a call that was never sent.
 CallEnd NotSent(const Status& cause) {
-  return {{grpc::StatusCode::UNAVAILABLE, std::string(cause.message())}, /*maybe_served=*/false};
+  return {{grpc::StatusCode::UNAVAILABLE, std::string(cause.message())}, /*maybe_processed=*/false};
 }
 
 Status ShuttingDown() { return MakeError(Reason::kUnavailable, "the process is shutting down"); }
@@ -99,7 +99,7 @@ void ClientChannel::Connect() {
   options_.resolver->Refresh(host_port_.host);
   attempt_ = Attempt{.lookup_deadline = SystemClock().Now() + options_.connection.connect_timeout};
   Advance();
-  if (!std::exchange(sweeps_, true)) SweepWaiting();
+  if (!std::exchange(is_sweeping_, true)) SweepWaiting();
 }
 
 void ClientChannel::Advance() {
@@ -167,11 +167,11 @@ void ClientChannel::OnReady(const ConnectionPtr& connection) {
   if (!connection->Start(call)) CloseLater(connection);
 }
 
-void ClientChannel::OnVerified(const ConnectionPtr& connection, const Status& verdict) {
+void ClientChannel::OnVerified(const ConnectionPtr& connection, const Status& verify_result) {
   if (!IsPending(connection)) return;
   const std::string ip = attempt_->pending.extract(connection).mapped();
-  if (!verdict.ok()) {
-    RecordDialError(ip, std::string(verdict.message()));
+  if (!verify_result.ok()) {
+    RecordDialError(ip, std::string(verify_result.message()));
     CloseLater(connection);
     return Advance();
   }
@@ -216,20 +216,21 @@ void ClientChannel::SweepWaiting() {
   std::vector<std::pair<std::shared_ptr<ClientCall>, grpc::Status>> expired;
   {
     MutexLock lock(mutex_);
-    sweeps_ = is_connecting_;
+    is_sweeping_ = is_connecting_;
   }
-  if (!sweeps_) return;
+  if (!is_sweeping_) return;
   std::erase_if(waiting_, [&](const std::shared_ptr<ClientCall>& call) {
     std::optional<grpc::Status> cause = call->CheckExpired(now);
     if (!cause.has_value()) return false;
     expired.emplace_back(call, *std::move(cause));
     return true;
   });
-  for (auto& [call, cause] : expired) call->OnEnd({std::move(cause), /*maybe_served=*/false});
-  // A loop that stops drops its timers, and the waiting calls must still end.
+  for (auto& [call, cause] : expired) call->OnEnd({std::move(cause), /*maybe_processed=*/false});
+  // A stopping loop drops its delayed tasks. The Responder then reports an error, so the waiting
+  // calls still end.
   auto next = std::make_shared<Responder<bool>>([self = shared_from_this()](StatusOr<bool> fired) {
     if (fired.ok()) return self->SweepWaiting();
-    self->sweeps_ = false;
+    self->is_sweeping_ = false;
     self->EndAttempt();
     self->OnFailed(ShuttingDown());
   });

@@ -80,7 +80,8 @@ class ClientChannel final : public ClientConnection::Owner,
   void OnClosed(const ConnectionPtr& connection, const Status& cause) override;
 
   void StartOnLoop(std::shared_ptr<ClientCall> call);
-  // Starts to connect if that is due. Returns an error if calls must not wait for the connection.
+  // Starts a connection attempt unless one is running or the retry delay has not elapsed. Returns
+  // an error if calls must not wait for the connection.
   Status ConnectForCall();
   void PostConnect();
 
@@ -90,7 +91,7 @@ class ClientChannel final : public ClientConnection::Owner,
   void Advance();
   void Dial(const std::string& ip);
   bool IsPending(const ConnectionPtr& connection) const;
-  void OnVerified(const ConnectionPtr& connection, const Status& verdict);
+  void OnVerified(const ConnectionPtr& connection, const Status& verify_result);
   void RecordDialError(const std::string& ip, std::string_view error);
   void EndAttempt();
   void CloseLater(const ConnectionPtr& connection);
@@ -112,7 +113,7 @@ class ClientChannel final : public ClientConnection::Owner,
   ConnectionPtr connection_;  // The established connection, or null.
   std::vector<std::shared_ptr<ClientCall>> waiting_;
   std::optional<Attempt> attempt_;
-  bool sweeps_ = false;
+  bool is_sweeping_ = false;
 };
 
 }  // namespace vectron::net

@@ -179,9 +179,9 @@ TEST_F(ClientChannelTest, PropagatesErrorDetails) {
 TEST_F(ClientChannelTest, ResolvesHostNames) {
   const auto channel = MakeChannel("localhost:" + std::to_string(PortOf(address_)));
   EXPECT_EQ(Call(channel, "by name").response, "by name");
-  const CallResult lost = Call(MakeChannel("no-such-host.invalid:1"), "x");
-  EXPECT_THAT(lost.end.status.error_message(), HasSubstr("no-such-host.invalid"));
-  EXPECT_FALSE(lost.end.maybe_served);
+  const CallResult unresolved = Call(MakeChannel("no-such-host.invalid:1"), "x");
+  EXPECT_THAT(unresolved.end.status.error_message(), HasSubstr("no-such-host.invalid"));
+  EXPECT_FALSE(unresolved.end.maybe_processed);
 }
 
 TEST_F(ClientChannelTest, PropagatesDeadlineAndCancellationToServer) {
@@ -189,7 +189,7 @@ TEST_F(ClientChannelTest, PropagatesDeadlineAndCancellationToServer) {
   const TimePoint begin = SystemClock().Now();
   CallResult result = Call(channel, "hold", {.deadline = begin + milliseconds(30)});
   EXPECT_EQ(result.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
-  EXPECT_TRUE(result.end.maybe_served);
+  EXPECT_TRUE(result.end.maybe_processed);
   EXPECT_GE(SystemClock().Now() - begin, milliseconds(30));
 
   const std::atomic<bool> cancelled{true};
@@ -198,7 +198,7 @@ TEST_F(ClientChannelTest, PropagatesDeadlineAndCancellationToServer) {
   while (echo_.cancelled_count_ < echo_.held_count_) Call(channel, "another");
 }
 
-TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenServed) {
+TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenProcessed) {
   TcpProxy proxy(PortOf(address_));
   const auto channel = MakeChannel(proxy.address());
   Call(channel, "connects");
@@ -212,20 +212,20 @@ TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenServed) {
     return result;
   }();
   EXPECT_EQ(broken.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
-  EXPECT_TRUE(broken.end.maybe_served);
+  EXPECT_TRUE(broken.end.maybe_processed);
 
   // The connection breaks before the whole request is sent.
   Call(channel, "connects");
   proxy.BreakAfter(1 << 20);
   const CallResult interrupted = Call(channel, std::string(32 << 20, 'x'));
   EXPECT_EQ(interrupted.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
-  EXPECT_FALSE(interrupted.end.maybe_served);
+  EXPECT_FALSE(interrupted.end.maybe_processed);
 
   server_.reset();
   const CallResult refused = Call(MakeChannel(address_), "x");
   EXPECT_EQ(refused.end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
   EXPECT_THAT(refused.end.status.error_message(), HasSubstr(address_));
-  EXPECT_FALSE(refused.end.maybe_served);
+  EXPECT_FALSE(refused.end.maybe_processed);
 }
 
 TEST_F(ClientChannelTest, ReconnectsAfterServerRestart) {
@@ -255,15 +255,15 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   proxy.Stall();
   const CallResult timed_out = Call(channel, "two");
   EXPECT_THAT(timed_out.end.status.error_message(), HasSubstr("keepalive timed out"));
-  EXPECT_TRUE(timed_out.end.maybe_served);
+  EXPECT_TRUE(timed_out.end.maybe_processed);
   // The next call fails without waiting for a new connection.
   const CallResult next = Call(channel, "three");
   EXPECT_THAT(next.end.status.error_message(), HasSubstr("keepalive timed out"));
-  EXPECT_FALSE(next.end.maybe_served);
+  EXPECT_FALSE(next.end.maybe_processed);
   // The server accepts connections but never responds.
   const CallResult stalled = Call(MakeChannel(proxy.address(), options), "four");
   EXPECT_THAT(stalled.end.status.error_message(), HasSubstr("timed out while connecting"));
-  EXPECT_FALSE(stalled.end.maybe_served);
+  EXPECT_FALSE(stalled.end.maybe_processed);
   // A call that waits for a connection still observes its own deadline.
   const CallResult late =
       Call(MakeChannel(proxy.address()), "x", {.deadline = SystemClock().Now() + milliseconds(5)});
@@ -355,7 +355,7 @@ class TlsChannelTest : public ClientChannelTest {
   static std::string Rejection(const std::shared_ptr<ClientChannel>& channel) {
     const CallEnd end = Call(channel, "x").end;
     EXPECT_EQ(end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
-    EXPECT_FALSE(end.maybe_served);
+    EXPECT_FALSE(end.maybe_processed);
     return end.status.error_message();
   }
 

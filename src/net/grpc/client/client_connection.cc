@@ -13,7 +13,8 @@ namespace {
 
 // Bounds how late a call's deadline or cancellation is noticed.
 constexpr std::chrono::milliseconds kPollPeriod{10};
-// A tick this late means that the loop was stalled, so it must not count against the server.
+// A tick this late means that the loop was stalled, so the delay does not count toward the
+// keepalive timeout.
 constexpr std::chrono::milliseconds kStallThreshold{200};
 // Round trips added to the keepalive timeout, enough for a ping to be retransmitted.
 constexpr int kPingRoundTrips = 4;
@@ -98,7 +99,7 @@ void ClientConnection::OnTick(TimePoint now) {
     if (now - opened_at_ >= options_.connect_timeout) Fail("timed out while connecting");
     return;
   }
-  polls_calls_ = session_.EndOverdue(now);
+  polls_calls_ = session_.AbortExpiredCalls(now);
   if (polls_calls_) ScheduleTick(kPollPeriod);
   if (!session_.has_calls()) {
     if (owner_.expired()) return Fail("the connection is no longer in use");

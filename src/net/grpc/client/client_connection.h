@@ -22,7 +22,7 @@ struct ClientConnectionOptions {
   // Time allowed from the start of the connect until the server's SETTINGS frame arrives. This
   // includes the TLS handshake.
   std::chrono::milliseconds connect_timeout{1'000};
-  // The server is pinged at this interval, and considered lost if nothing arrives within the
+  // The server is pinged at this interval, and considered dead if nothing arrives within the
   // timeout. Time that a ping spends behind data on a slow link does not count.
   std::chrono::milliseconds keepalive_interval{1'000};
   std::chrono::milliseconds keepalive_timeout{2'000};
@@ -74,7 +74,7 @@ class ClientConnection final : public Http2Transport {
 
   void OnConnected(const std::string& server_name);
   void DeliverEvents();
-  // Pings the server when that is due. Returns false if it did not respond in time.
+  // Pings the server once per keepalive interval. Returns false if it did not respond in time.
   bool CheckKeepalive(TimePoint now);
   bool IsPingOverdue(TimePoint now);
 

@@ -251,18 +251,18 @@ void ClientSession::OnResponseEnd(int32_t id) {
 void ClientSession::OnStreamClosed(int32_t id, uint32_t error) {
   const ClientCall* const call = Find(id);
   if (call == nullptr) return;
-  const bool maybe_served = call->is_sent_ && error != NGHTTP2_REFUSED_STREAM;
+  const bool maybe_processed = call->is_sent_ && error != NGHTTP2_REFUSED_STREAM;
   End(id, {{grpc::StatusCode::UNAVAILABLE,
             fmt::format("{} reset the stream: {}", authority_, nghttp2_http2_strerror(error))},
-           maybe_served});
+           maybe_processed});
 }
 
 // Call termination -----------------------------------------------------------
 
 void ClientSession::Abort(int32_t id, grpc::Status cause) {
-  const bool maybe_served = Find(id)->is_sent_;
+  const bool maybe_processed = Find(id)->is_sent_;
   nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_CANCEL);
-  End(id, {std::move(cause), maybe_served});
+  End(id, {std::move(cause), maybe_processed});
 }
 
 void ClientSession::End(int32_t id, CallEnd end) {
@@ -271,7 +271,7 @@ void ClientSession::End(int32_t id, CallEnd end) {
   calls_.erase(found);
 }
 
-bool ClientSession::EndOverdue(TimePoint now) {
+bool ClientSession::AbortExpiredCalls(TimePoint now) {
   bool needs_polling = false;
   std::vector<std::pair<int32_t, grpc::Status>> expired;
   for (const auto& [id, call] : calls_) {

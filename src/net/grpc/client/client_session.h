@@ -56,7 +56,7 @@ class ClientSession {
   void Resume(int32_t id);
   // Ends calls that were cancelled or are past their deadline. Returns true if any of the
   // remaining calls needs polling.
-  bool EndOverdue(TimePoint now);
+  bool AbortExpiredCalls(TimePoint now);
   void Ping();
   // Called when the connection is gone. Fails all calls.
   void Close(const grpc::Status& cause);

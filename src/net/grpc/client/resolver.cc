@@ -6,7 +6,7 @@ namespace vectron::net {
 namespace {
 
 constexpr std::chrono::milliseconds kLookupInterval{250};
-constexpr size_t kLearnedHostsMax = 4'096;
+constexpr size_t kRecordedHostsMax = 4'096;
 constexpr size_t kHostBytesMax = 255;
 
 }  // namespace
@@ -43,16 +43,16 @@ Resolver::Candidates Resolver::Find(const std::string& host) const {
   return candidates;
 }
 
-void Resolver::Learn(const std::string& host, const std::string& ip, Source source) {
+void Resolver::RecordIp(const std::string& host, const std::string& ip, Source source) {
   if (host.size() > kHostBytesMax || ip.size() > kHostBytesMax) return;
   if (IsIpAddress(host) || !IsIpAddress(ip)) return;
   MutexLock lock(mutex_);
-  if (hosts_.size() >= kLearnedHostsMax && !hosts_.contains(host)) return;
+  if (hosts_.size() >= kRecordedHostsMax && !hosts_.contains(host)) return;
   Entry& entry = hosts_[host];
   (source == Source::kObserved ? entry.observed_ip : entry.reported_ip) = ip;
 }
 
-Resolver::HostIps Resolver::Observed() const {
+Resolver::HostIps Resolver::ObservedIps() const {
   HostIps observed;
   MutexLock lock(mutex_);
   for (const auto& [host, entry] : hosts_) {

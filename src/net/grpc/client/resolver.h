@@ -42,9 +42,9 @@ class Resolver : public std::enable_shared_from_this<Resolver> {
   Candidates Find(const std::string& host) const;
 
   // Replaces the IP address of `host` from that source. Ignores malformed input.
-  void Learn(const std::string& host, const std::string& ip, Source source);
+  void RecordIp(const std::string& host, const std::string& ip, Source source);
   // Returns the kObserved addresses, sorted by host.
-  HostIps Observed() const;
+  HostIps ObservedIps() const;
 
  private:
   struct Entry {
