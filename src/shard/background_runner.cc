@@ -21,12 +21,12 @@ void BackgroundRunner::Stop() {
   while (running_) done_.Wait(mutex_);
 }
 
-void BackgroundRunner::SetFlushWanted() {
+void BackgroundRunner::RequestFlush() {
   MutexLock lock(mutex_);
   flush_requested_ = true;
 }
 
-bool BackgroundRunner::TakeFlushWanted() {
+bool BackgroundRunner::TakeFlushRequest() {
   MutexLock lock(mutex_);
   if (!flush_requested_ || closing_) return false;
   flush_requested_ = false;

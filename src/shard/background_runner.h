@@ -23,9 +23,9 @@ class BackgroundRunner {
   void Stop();
 
   // Records a flush request, so that a flush task that is already running does another round.
-  void SetFlushWanted();
+  void RequestFlush();
   // Consumes the flush request. Returns false if there is none or Stop has been called.
-  bool TakeFlushWanted();
+  bool TakeFlushRequest();
 
  private:
   Mutex mutex_;

@@ -11,7 +11,7 @@ constexpr uint64_t kBacklogDivisor = 64;
 
 }  // namespace
 
-void CheckpointPolicy::SetCheckpoint(const Observed& written, TimePoint now) {
+void CheckpointPolicy::SetCheckpoint(const IndexCounts& written, TimePoint now) {
   {
     MutexLock lock(mutex_);
     checkpoint_ = written;
@@ -42,22 +42,22 @@ void CheckpointPolicy::Request() {
 }
 
 // The largest number of unindexed vectors that justifies neither a wait nor another checkpoint.
-uint64_t CheckpointPolicy::NegligibleBacklog(const Observed& index) const {
+uint64_t CheckpointPolicy::NegligibleBacklog(const IndexCounts& index) const {
   return std::max(options_.changed_min, index.vector_count / kBacklogDivisor);
 }
 
 // Returns how many of the checkpoint's unindexed vectors have been linked since. Vectors are linked
-// in insertion order, so those pending now are either newer or fewer.
-uint64_t CheckpointPolicy::LinkedSince(const Observed& index) const {
+// in insertion order, so the decrease of the backlog is a lower bound.
+uint64_t CheckpointPolicy::LinkedSince(const IndexCounts& index) const {
   const uint64_t before = checkpoint_ ? checkpoint_->unindexed_vector_count : index.vector_count;
   return before - std::min(before, index.unindexed_vector_count);
 }
 
-bool CheckpointPolicy::HasLinkedMany(const Observed& index) const {
+bool CheckpointPolicy::HasManyNewLinks(const IndexCounts& index) const {
   return LinkedSince(index) > NegligibleBacklog(index);
 }
 
-bool CheckpointPolicy::IsWorthwhile(const Observed& index) const {
+bool CheckpointPolicy::HasEnoughChanges(const IndexCounts& index) const {
   if (!checkpoint_.has_value()) return requested_ || index.vector_count > 0;
   const uint64_t unsaved_changes =
       index.change_count - checkpoint_->change_count + LinkedSince(index);
@@ -66,27 +66,27 @@ bool CheckpointPolicy::IsWorthwhile(const Observed& index) const {
              options_.changed_fraction * static_cast<double>(index.vector_count);
 }
 
-bool CheckpointPolicy::IsUnchanged(const Observed& index) const {
+bool CheckpointPolicy::IsUnchanged(const IndexCounts& index) const {
   MutexLock lock(mutex_);
   return checkpoint_.has_value() && index.change_count == checkpoint_->change_count &&
-         !HasLinkedMany(index);
+         !HasManyNewLinks(index);
 }
 
-void CheckpointPolicy::SampleBacklog(const Observed& index, TimePoint now) {
+void CheckpointPolicy::SampleBacklog(const IndexCounts& index, TimePoint now) {
   if (sampled_at_.has_value() && now - *sampled_at_ < kSamplePeriod) return;
   is_shrinking_ = sampled_at_.has_value() && index.unindexed_vector_count < sampled_backlog_;
   sampled_at_ = now;
   sampled_backlog_ = index.unindexed_vector_count;
 }
 
-bool CheckpointPolicy::IsDue(const Observed& index, TimePoint now) {
+bool CheckpointPolicy::IsDue(const IndexCounts& index, TimePoint now) {
   MutexLock lock(mutex_);
   SampleBacklog(index, now);
   const bool is_shrinking = is_shrinking_ && index.unindexed_vector_count > 0;
   const bool is_linked = !is_shrinking && index.unindexed_vector_count <= NegligibleBacklog(index);
-  if (is_linked && HasLinkedMany(index)) return true;
+  if (is_linked && HasManyNewLinks(index)) return true;
   const bool is_pending = requested_ || now - last_ >= options_.interval;
-  if (!is_pending || !IsWorthwhile(index)) return false;
+  if (!is_pending || !HasEnoughChanges(index)) return false;
   if (!pending_since_.has_value()) pending_since_ = now;
   return is_linked ||
          now - *pending_since_ >= options_.wait_max * (is_shrinking ? kDrainFactor : 1);

@@ -32,7 +32,7 @@ class CheckpointPolicy {
   static constexpr int kDrainFactor = 5;
 
   // Counters of the live index or of a checkpoint.
-  struct Observed {
+  struct IndexCounts {
     uint64_t vector_count = 0;
     uint64_t change_count = 0;            // Inserts plus deletes. Only differences are meaningful.
     uint64_t unindexed_vector_count = 0;  // Vectors not yet linked into the graph.
@@ -41,7 +41,7 @@ class CheckpointPolicy {
   CheckpointPolicy(const Options& options, TimePoint now) : options_(options), last_(now) {}
 
   // Records that a checkpoint with these counters exists.
-  void SetCheckpoint(const Observed& written, TimePoint now);
+  void SetCheckpoint(const IndexCounts& written, TimePoint now);
   // Records that the existing checkpoint was relabeled as current. Requires IsUnchanged.
   void AdvanceCheckpoint(TimePoint now);
   // Records that the checkpoint was deleted.
@@ -52,24 +52,24 @@ class CheckpointPolicy {
   void Request();
 
   // Returns true if a checkpoint should be written now. Call about once a second.
-  bool IsDue(const Observed& index, TimePoint now);
+  bool IsDue(const IndexCounts& index, TimePoint now);
   // Returns true if the existing checkpoint matches `index`, apart from links that are cheap to
   // rebuild.
-  bool IsUnchanged(const Observed& index) const;
+  bool IsUnchanged(const IndexCounts& index) const;
 
  private:
-  uint64_t NegligibleBacklog(const Observed& index) const;
-  uint64_t LinkedSince(const Observed& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool IsWorthwhile(const Observed& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  bool HasLinkedMany(const Observed& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void SampleBacklog(const Observed& index, TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  uint64_t NegligibleBacklog(const IndexCounts& index) const;
+  uint64_t LinkedSince(const IndexCounts& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool HasEnoughChanges(const IndexCounts& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool HasManyNewLinks(const IndexCounts& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void SampleBacklog(const IndexCounts& index, TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Options options_;
   mutable Mutex mutex_;
-  std::optional<Observed> checkpoint_ ABSL_GUARDED_BY(mutex_);
+  std::optional<IndexCounts> checkpoint_ ABSL_GUARDED_BY(mutex_);
   TimePoint last_ ABSL_GUARDED_BY(mutex_);
   bool requested_ ABSL_GUARDED_BY(mutex_) = false;
-  // When a checkpoint first became both worthwhile and requested (explicitly or by the interval).
+  // When a checkpoint first had enough changes and was requested (explicitly or by the interval).
   std::optional<TimePoint> pending_since_ ABSL_GUARDED_BY(mutex_);
 
   // Periodic samples that show whether the backlog of unindexed vectors is shrinking.

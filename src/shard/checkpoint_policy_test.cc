@@ -6,7 +6,7 @@ namespace vectron::shard {
 namespace {
 
 using std::chrono::seconds;
-using Observed = CheckpointPolicy::Observed;
+using IndexCounts = CheckpointPolicy::IndexCounts;
 
 constexpr CheckpointPolicy::Options kOptions{
     .interval = seconds(120),
@@ -40,7 +40,7 @@ class CheckpointPolicyTest : public ::testing::Test {
 
   TimePoint now_ = SystemClock().Now();
   CheckpointPolicy policy_{kOptions, now_};
-  Observed index_;
+  IndexCounts index_;
 };
 
 TEST_F(CheckpointPolicyTest, EmptyIndexIsCheckpointedOnlyOnRequest) {

@@ -11,10 +11,11 @@
 namespace vectron::shard {
 namespace {
 
-// Estimates the size of a checkpoint with `vector_count` vectors from the previous one, and acts
-// on `when_short` if it does not fit. The store must be flushed: it then holds everything up to
+// Estimates the size of a checkpoint with `vector_count` vectors from the previous one, and applies
+// `on_low_disk` if it does not fit. The store must be flushed: it then holds everything up to
 // checkpoint_applied, which therefore stays valid without the checkpoint.
-Status MakeRoomForCheckpoint(ShardState* state, uint64_t vector_count, WhenDiskIsShort when_short) {
+Status EnsureSpaceForCheckpoint(ShardState* state, uint64_t vector_count,
+                                LowDiskPolicy on_low_disk) {
   const LogIndex applied(state->checkpoint_applied);
   const uint64_t previous_count = state->checkpoint_policy.CheckpointVectorCount();
   if (previous_count == 0) return OkStatus();
@@ -24,8 +25,8 @@ Status MakeRoomForCheckpoint(ShardState* state, uint64_t vector_count, WhenDiskI
   const auto estimated_bytes = static_cast<uint64_t>(static_cast<double>(*previous_bytes) /
                                                      static_cast<double>(previous_count) *
                                                      static_cast<double>(vector_count));
-  if (when_short == WhenDiskIsShort::kKeepPrevious) {
-    // The estimate is too high for an index that was tiny, so only its lower bound may reject.
+  if (on_low_disk == LowDiskPolicy::kKeepPrevious) {
+    // Extrapolating from a tiny index overestimates, so require at most the previous size.
     const uint64_t min_free_bytes = std::min(estimated_bytes, *previous_bytes);
     if (free_bytes >= min_free_bytes) return OkStatus();
     return MakeError(Reason::kDiskFull,
@@ -35,7 +36,7 @@ Status MakeRoomForCheckpoint(ShardState* state, uint64_t vector_count, WhenDiskI
   // The margin keeps the write from filling the disk, which the Raft log also needs.
   if (free_bytes >= estimated_bytes / 4 * 5 || free_bytes + *previous_bytes < estimated_bytes)
     return OkStatus();
-  VECTRON_LOG_WARN("shard {}: deleting the index checkpoint to make room for the next one",
+  VECTRON_LOG_WARN("shard {}: deleting the index checkpoint to free space for the next one",
                    state->shard_id.value());
   state->checkpoint_policy.ClearCheckpoint();
   return state->checkpoints.Remove(applied);
@@ -53,7 +54,7 @@ Checkpointer::Checkpointer(const ShardOptions& options, const ShardEnvironment& 
       background_(*background) {}
 
 void Checkpointer::StartFlush() {
-  background_.SetFlushWanted();
+  background_.RequestFlush();
   background_.Start([this] { RunFlushes(); }, pool_);
 }
 
@@ -62,7 +63,7 @@ void Checkpointer::StartCheckpoint() {
 }
 
 void Checkpointer::RunFlushes() {
-  while (background_.TakeFlushWanted()) {
+  while (background_.TakeFlushRequest()) {
     if (!RunCheckpoint(CheckpointRule::kIfDue)) return;
   }
 }
@@ -75,21 +76,21 @@ bool Checkpointer::RunCheckpoint(CheckpointRule rule) {
   return false;
 }
 
-Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short) {
+Status Checkpointer::Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk) {
   MutexLock serial(mutex_);
   const std::shared_ptr<ShardState> state = states_.Shared();
   PointIndex::SnapshotPtr index_snapshot;  // must be destroyed before `state`
   LogIndex applied;
   CheckpointPolicy& policy = state->checkpoint_policy;
-  CheckpointPolicy::Observed observed;
+  CheckpointPolicy::IndexCounts counts;
   bool unchanged = false;
   {
     MutexLock lock(states_.apply_mutex());
     VECTRON_RETURN_IF_ERROR(state->failure);
     applied = LogIndex(state->index_applied.load());
-    observed = state->index->Observe();
-    unchanged = rule != CheckpointRule::kAlways && policy.IsUnchanged(observed);
-    const bool is_due = rule != CheckpointRule::kIfDue || policy.IsDue(observed, clock_.Now());
+    counts = state->index->Counts();
+    unchanged = rule != CheckpointRule::kAlways && policy.IsUnchanged(counts);
+    const bool is_due = rule != CheckpointRule::kIfDue || policy.IsDue(counts, clock_.Now());
     if (!unchanged && is_due) {
       state->restart_reservation.BeginCheckpoint(state->index->MemoryBytes());
       index_snapshot = state->index->TakeSnapshot();
@@ -99,10 +100,11 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, WhenDiskIsShort when_short)
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
   const LogIndex last(state->checkpoint_applied);
   if (index_snapshot != nullptr) {
-    VECTRON_RETURN_IF_ERROR(MakeRoomForCheckpoint(state.get(), observed.vector_count, when_short));
+    VECTRON_RETURN_IF_ERROR(
+        EnsureSpaceForCheckpoint(state.get(), counts.vector_count, on_low_disk));
     VECTRON_RETURN_IF_ERROR(
         state->checkpoints.Write(*state->index, *index_snapshot, applied, bytes_per_second_max_));
-    policy.SetCheckpoint(observed, clock_.Now());
+    policy.SetCheckpoint(counts, clock_.Now());
     state->restart_reservation.EndCheckpoint();
   } else if (unchanged && applied > last) {
     VECTRON_RETURN_IF_ERROR(state->checkpoints.Advance(last, applied));

@@ -17,11 +17,11 @@ namespace vectron::shard {
 enum class CheckpointRule {
   kAlways,
   kIfChanged,  // If it differs from the last checkpoint.
-  kIfDue,      // If it differs and CheckpointPolicy says that a checkpoint is due.
+  kIfDue,      // If it differs and a checkpoint is due (see CheckpointPolicy).
 };
 
 // What to do if the disk has no space for a new checkpoint beside the previous one.
-enum class WhenDiskIsShort {
+enum class LowDiskPolicy {
   kKeepPrevious,  // Fail with DISK_FULL instead of filling the disk.
   // Delete it first. After a crash during the write, the index is rebuilt from the store, which is
   // slow but loses nothing.
@@ -44,8 +44,7 @@ class Checkpointer {
 
   // Flushes the store and writes a checkpoint according to `rule`. If none is written and the index
   // is unchanged, relabels the last one as current. The caller must not hold the apply mutex.
-  Status Checkpoint(CheckpointRule rule,
-                    WhenDiskIsShort when_short = WhenDiskIsShort::kKeepPrevious);
+  Status Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk = LowDiskPolicy::kKeepPrevious);
   // Requests Checkpoint(kIfDue) in the background. If another kind of background task is running,
   // the request stays pending until the next call.
   void StartFlush();

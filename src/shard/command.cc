@@ -46,7 +46,7 @@ constexpr uint32_t kChangeBytesFormat = 3;
 // Defaults for entries that omit the limits. Changing them would make replicas diverge.
 constexpr uint64_t kDefaultPayloadBytesMax = 1 << 20;
 constexpr uint64_t kDefaultChangeBytesMax = std::numeric_limits<uint64_t>::max();
-// The limit of vector updates before kWrittenPointsFormat, whatever their entries say.
+// The limit of vector updates before kWrittenPointsFormat, regardless of the value in the entry.
 constexpr uint64_t kOldVectorChangeBytesMax = 64 << 20;
 
 namespace pb = ::vectron::internal;
@@ -68,9 +68,9 @@ struct LimitsAndFormat {
 
   uint32_t operator()(const UpsertPoints& op) const {
     if (!op.condition.empty()) return ConditionFormat();
-    const bool is_plain = op.mode == UpdateMode::kUpsert &&
-                          std::none_of(op.points.begin(), op.points.end(), HasSparseVector);
-    return is_plain ? 1 : kSparseFormat;
+    const bool fits_old_format = op.mode == UpdateMode::kUpsert &&
+                                 std::none_of(op.points.begin(), op.points.end(), HasSparseVector);
+    return fits_old_format ? 1 : kSparseFormat;
   }
   uint32_t operator()(const UpdateVectors& op) const {
     command->set_change_bytes_max(header.change_bytes_max);
@@ -111,8 +111,8 @@ uint32_t FormatOf(const DescriptionPtr& description) {
                                                                            : kRangeVersionFormat;
 }
 
-Status Malformed(std::string_view what) {
-  return Corruption(fmt::format("malformed shard command: {}", what));
+Status Malformed(std::string_view detail) {
+  return Corruption(fmt::format("malformed shard command: {}", detail));
 }
 
 // Other writes only store or remove the given data. They need no work budget, so they keep a format
@@ -176,8 +176,8 @@ std::string EncodeFenceCommand(const Fence& fence, const Description& descriptio
   if (desired_vectors != nullptr) {
     EncodeDesiredVectors(*desired_vectors, command.mutable_desired_vectors());
   }
-  const bool is_plain = desired_vectors == nullptr && description.slots.empty();
-  command.set_format(is_plain ? kFenceFormat : kVectorChangeFormat);
+  const bool fits_old_format = desired_vectors == nullptr && description.slots.empty();
+  command.set_format(fits_old_format ? kFenceFormat : kVectorChangeFormat);
   return command.SerializeAsString();
 }
 
@@ -195,7 +195,8 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   }
   if (message->format() == 0) return Malformed("missing format");
   Command decoded;
-  // Without this check, an unknown operation with a description would be mistaken for a mark.
+  // Without this check, an unknown operation with a description would be mistaken for a
+  // description-only entry.
   if (!message->GetReflection()->GetUnknownFields(*message).empty())
     return Malformed("unknown field");
   if (message->op_case() != pb::ShardCommand::OP_NOT_SET || !message->has_description()) {

@@ -36,7 +36,8 @@ struct CommandHeader {
   uint64_t not_after = 0;
   // The shard's description if the log may not contain it yet, otherwise null.
   DescriptionPtr description;
-  // Checked against the fence at apply time.
+  // The catalog version that the write was routed with. Checked against the shard's fence
+  // (model/fence.h) at apply time.
   CatalogStamp catalog = {};
   // Semantics of the write's condition. Versions before kV3 are only decoded, and kV4 requires
   // feature::kFilterV4.
@@ -59,7 +60,8 @@ struct Command {
 
 // Encodes a validated write as a log entry.
 std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
-// Encodes an entry that carries only the description. It also serves as a mark for Shard::Verify.
+// Encodes an entry that carries only the description. It also serves as a mark: a log position at
+// which every replica records its state hash for Shard::Verify.
 std::string EncodeDescriptionCommand(const DescriptionPtr& description);
 // Encodes an entry that raises the fence. It may be the first command in the log, so it carries the
 // description. If `desired_vectors` is not null, the shard also adds and removes vectors to match,

@@ -147,7 +147,7 @@ TEST(CommandTest, TotalChangeSizeLimitIsStoredInEntry) {
   EXPECT_EQ(command.format(), 1u);
 }
 
-Description SomeDescription() {
+Description SampleDescription() {
   Description description;
   description.vectors.resize(2);
   description.vectors[0].dimension = 3;
@@ -158,7 +158,7 @@ Description SomeDescription() {
 }
 
 TEST(CommandTest, DescriptionRoundTrips) {
-  const auto description = std::make_shared<const Description>(SomeDescription());
+  const auto description = std::make_shared<const Description>(SampleDescription());
   const auto write = DecodeCommand(
       EncodeCommand(ClearPayload{{PointId(1)}}, {.range_version = 7, .description = description}));
   ASSERT_TRUE(write.ok()) << write.status();
@@ -176,7 +176,7 @@ TEST(CommandTest, InvalidDescriptionIsCorruption) {
   const auto reason = [](const Description& description) {
     return ReasonOf(DecodeDescription(EncodeDescription(description)).status());
   };
-  EXPECT_EQ(reason(SomeDescription()), Reason::kNone);
+  EXPECT_EQ(reason(SampleDescription()), Reason::kNone);
   for (const auto& corruption : std::vector<std::function<void(Description*)>>{
            [](Description* d) { d->vectors[0].datatype = static_cast<Datatype>(77); },
            [](Description* d) { d->vectors[0].dimension = 0; },
@@ -189,7 +189,7 @@ TEST(CommandTest, InvalidDescriptionIsCorruption) {
            },
            [](Description* d) { d->version = 0; },
        }) {
-    Description description = SomeDescription();
+    Description description = SampleDescription();
     corruption(&description);
     EXPECT_EQ(reason(description), Reason::kCorruption);
   }

@@ -41,7 +41,7 @@ Status Compaction::Run() {
   }
   // Checkpoint first: until then, a restart would need the memory that was just freed. If the disk
   // is too full, purging the store may free enough space for the next attempt.
-  Status status = checkpointer_.Checkpoint(rule, WhenDiskIsShort::kDeletePrevious);
+  Status status = checkpointer_.Checkpoint(rule, LowDiskPolicy::kDeletePrevious);
   if (!garbage_.empty()) status.Update(PurgeStore());
   VECTRON_RETURN_IF_ERROR(CheckActive());
   return state_->RecordIfCorrupt(status);
@@ -60,7 +60,7 @@ Status Compaction::Begin() {
   // Renew the payload indexes' store snapshot, which an idle shard would hold indefinitely.
   columns->EndWrites(index_);
   // Columns shrink only when rebuilt, which delays filtered reads. Apply rebuilds them once they
-  // are mostly garbage. Under memory pressure, it pays to do so earlier.
+  // are mostly garbage. Under memory pressure, do so earlier.
   if (memory_ != nullptr && memory_->Pressure() != MemoryPressure::kNormal &&
       garbage_.vector_count >= state_->point_count / 16) {
     MutexLock columns_lock(state_->columns_mutex);

@@ -30,7 +30,7 @@ class CompactionTest : public ShardFixture {
     LinkAll();
   }
 
-  bool AnyFileHolds(std::string_view bytes) const {
+  bool AnyFileContains(std::string_view bytes) const {
     for (const auto& entry : std::filesystem::recursive_directory_iterator(options_.dir)) {
       if (!entry.is_regular_file()) continue;
       if (ReadWholeFile(entry.path()).value().value_or("").find(bytes) != std::string::npos)
@@ -59,11 +59,11 @@ TEST_F(CompactionTest, RemovesOneDeletedPointFromAllFilesAfterARestart) {
   Kill();
   Start();
   EXPECT_EQ(shard_->garbage().vector_count, 1u);
-  ASSERT_TRUE(AnyFileHolds(secret) && AnyFileHolds(vector));
+  ASSERT_TRUE(AnyFileContains(secret) && AnyFileContains(vector));
 
   Compact();
-  EXPECT_FALSE(AnyFileHolds(secret));
-  EXPECT_FALSE(AnyFileHolds(vector));
+  EXPECT_FALSE(AnyFileContains(secret));
+  EXPECT_FALSE(AnyFileContains(vector));
   LosePower();
   Start();
   EXPECT_TRUE(shard_->garbage().empty());
@@ -123,7 +123,7 @@ TEST_F(CompactionTest, LosesNothingIfItFailsAfterDeletingTheCheckpointForSpace) 
   const std::string checkpoints = StateDir() + "/index";
   ASSERT_FALSE(std::filesystem::is_empty(checkpoints));
   {
-    // The disk has room only in place of the checkpoint, and writing the new one fails.
+    // The new checkpoint fits only if the old one is deleted, and writing it then fails.
     disk_.SetFreeBytesHook([] { return uint64_t{1'000}; });
     const testing::ScopedFileSizeLimit limit(1'000);
     std::atomic<bool> cancelled = false;
@@ -152,7 +152,7 @@ TEST_F(CompactionTest, KeepsConcurrentWrites) {
   Start();
   for (int round = 0; round < 5; ++round) {
     std::thread compactor([&] { Compact(); });
-    for (int i = 0; i < 200; ++i) Write(SomeWrite(&random_)).IgnoreError();
+    for (int i = 0; i < 200; ++i) Write(RandomWrite(&random_)).IgnoreError();
     compactor.join();
     LosePower();
     Start();

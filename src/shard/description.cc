@@ -126,53 +126,53 @@ void EncodeDesiredVectors(const std::vector<VectorConfig>& vectors, pb::DesiredV
 }
 
 StatusOr<std::vector<VectorConfig>> DecodeDesiredVectors(const pb::DesiredVectors& message) {
-  pb::ShardDescription whole;
-  *whole.mutable_vectors() = message.vectors();
-  whole.set_version(1);
-  VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(whole));
+  pb::ShardDescription wrapper;
+  *wrapper.mutable_vectors() = message.vectors();
+  wrapper.set_version(1);
+  VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(wrapper));
   return std::move(description.vectors);
 }
 
 bool IsOrphaned(const VectorConfig& vector) { return vector.added_version == kOrphanedVersion; }
 
-Description WithVectors(Description current, const std::vector<VectorConfig>& wanted,
-                        uint64_t seen_version, uint64_t wanted_version, uint64_t index) {
+Description WithDesiredVectors(Description current, const std::vector<VectorConfig>& desired,
+                               uint64_t applied_version, uint64_t desired_version, uint64_t index) {
   // A vector is known to be removed only if the catalog that listed it no longer does. A recovered
-  // catalog may never have heard of it.
+  // catalog may predate its addition.
   const bool was_recovered =
-      wanted_version / kRecoveryVersionGap != seen_version / kRecoveryVersionGap;
+      desired_version / kRecoveryVersionGap != applied_version / kRecoveryVersionGap;
   std::vector<VectorConfig>& vectors = current.vectors;
   std::vector<VectorSlot> slots = current.slots;
   slots.resize(vectors.size());
   bool has_changed = false;
   for (size_t number = 0; number < vectors.size(); ++number) {
     if (slots[number].is_vacant || slots[number].since == index) continue;
-    VectorConfig& held = vectors[number];
-    const VectorConfig* const listed = FindVectorByName(wanted, held.name);
-    const bool is_same_space = listed != nullptr && IsSameVectorSpace(*listed, held);
+    VectorConfig& existing = vectors[number];
+    const VectorConfig* const listed = FindVectorByName(desired, existing.name);
+    const bool is_same_space = listed != nullptr && IsSameVectorSpace(*listed, existing);
     // A replica that was created from a recent map already has the vector that was added.
-    const bool is_added = listed != nullptr && listed->added_version > seen_version &&
-                          listed->added_version != held.added_version;
-    if (IsOrphaned(held)) {
+    const bool is_added = listed != nullptr && listed->added_version > applied_version &&
+                          listed->added_version != existing.added_version;
+    if (IsOrphaned(existing)) {
       if (!is_same_space && !is_added) continue;
     } else if (is_same_space && (!is_added || was_recovered)) {
       continue;
     }
-    if (IsOrphaned(held) && is_same_space) {
-      held.added_version = listed->added_version;
+    if (IsOrphaned(existing) && is_same_space) {
+      existing.added_version = listed->added_version;
     } else if (was_recovered && !is_added) {
-      held.added_version = kOrphanedVersion;
+      existing.added_version = kOrphanedVersion;
     } else {
-      held = VacantConfig();
+      existing = VacantConfig();
       slots[number] = {index, true};
     }
     has_changed = true;
   }
-  for (const VectorConfig& vector : wanted) {
+  for (const VectorConfig& vector : desired) {
     if (FindVectorByName(vectors, vector.name) != nullptr) continue;
     size_t number = 0;
     while (number < slots.size() && !slots[number].is_vacant) ++number;
-    if (number == kVectorNamesMax) break;  // orphans hold the remaining numbers
+    if (number == kVectorNamesMax) break;  // orphaned vectors use the remaining numbers
     vectors.resize(std::max(vectors.size(), number + 1));
     slots.resize(vectors.size());
     vectors[number] = vector;
@@ -183,15 +183,15 @@ Description WithVectors(Description current, const std::vector<VectorConfig>& wa
   return current;
 }
 
-bool HoldsVectors(const Description& description, const std::vector<VectorConfig>& vectors) {
+bool HasExactVectors(const Description& description, const std::vector<VectorConfig>& vectors) {
   size_t count = 0;
   for (size_t number = 0; number < description.vectors.size(); ++number) {
     if (!description.slots.empty() && description.slots[number].is_vacant) continue;
-    const VectorConfig& held = description.vectors[number];
-    const VectorConfig* const listed = FindVectorByName(vectors, held.name);
-    if (listed != nullptr && IsSameVectorSpace(*listed, held)) {
+    const VectorConfig& existing = description.vectors[number];
+    const VectorConfig* const listed = FindVectorByName(vectors, existing.name);
+    if (listed != nullptr && IsSameVectorSpace(*listed, existing)) {
       ++count;
-    } else if (!IsOrphaned(held)) {
+    } else if (!IsOrphaned(existing)) {
       return false;
     }
   }

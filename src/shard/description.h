@@ -47,16 +47,16 @@ StatusOr<std::vector<VectorConfig>> DecodeDesiredVectors(
 // values until the vector is added again.
 bool IsOrphaned(const VectorConfig& vector);
 
-// Returns `current` after the log entry at `index` adds and removes vectors to match `wanted`, the
-// collection's vectors at map version `wanted_version`. The shard has seen the changes up to
-// `seen_version`, so a vector that was added later replaces one with the same name. If placement
+// Returns `current` after the log entry at `index` adds and removes vectors to match `desired`, the
+// collection's vectors at map version `desired_version`. The shard has applied the changes up to
+// `applied_version`, so a vector that was added later replaces one with the same name. If placement
 // was recovered between the two versions, a missing vector is orphaned instead of removed.
 // Applying the same entry to the result changes nothing.
-Description WithVectors(Description current, const std::vector<VectorConfig>& wanted,
-                        uint64_t seen_version, uint64_t wanted_version, uint64_t index);
+Description WithDesiredVectors(Description current, const std::vector<VectorConfig>& desired,
+                               uint64_t applied_version, uint64_t desired_version, uint64_t index);
 // Returns true if `description` has exactly these vectors, in any order, apart from orphaned ones.
 // Ignores changeable settings.
-bool HoldsVectors(const Description& description, const std::vector<VectorConfig>& vectors);
+bool HasExactVectors(const Description& description, const std::vector<VectorConfig>& vectors);
 // Returns true if both have the same vectors under the same numbers. Ignores changeable settings.
 bool HasSameVectors(const Description& a, const Description& b);
 

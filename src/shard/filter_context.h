@@ -11,7 +11,7 @@
 namespace vectron::shard {
 
 // A compiled filter, with the payload indexes and read view to evaluate it against. The caller sets
-// `filter`, `values` and `declares`, and PayloadIndexer fills in the rest.
+// `filter`, `values_path` and `declares_indexes`, and PayloadIndexer fills in the rest.
 struct FilterContext {
   std::shared_ptr<ShardState> state;  // Declared first so that it outlives the other members.
   Filter filter;
@@ -19,8 +19,8 @@ struct FilterContext {
   PayloadIndexes::ReadViewPtr view;
   // ShardState::relocations_ended, read before `view` was taken.
   uint64_t relocations_ended = 0;
-  const PayloadPath* values = nullptr;  // Optional extra path whose values the read needs.
-  bool declares = false;  // The filter lists the fields with a declared payload index.
+  const PayloadPath* values_path = nullptr;  // Optional extra path whose values the read needs.
+  bool declares_indexes = false;  // The filter lists the fields with a declared payload index.
 };
 
 }  // namespace vectron::shard

@@ -24,9 +24,9 @@ constexpr uint64_t kRebuildBacklogMax = 1'000;
 
 // Returns the settings that vector `number` must be rebuilt with, if any.
 std::optional<VectorConfig> RebuildTarget(const Schema& schema, size_t number,
-                                          const std::vector<VectorConfig>& wanted) {
+                                          const std::vector<VectorConfig>& desired) {
   const VectorConfig& current = schema.vector(number);
-  const VectorConfig* const target = FindVectorByName(wanted, current.name);
+  const VectorConfig* const target = FindVectorByName(desired, current.name);
   if (target == nullptr || !IsSameVectorSpace(current, *target)) return std::nullopt;
   VectorConfig config = WithIndexSettings(current, *target);
   if (config == current) return std::nullopt;
@@ -34,9 +34,9 @@ std::optional<VectorConfig> RebuildTarget(const Schema& schema, size_t number,
 }
 
 // Returns the number of the first vector that must be rebuilt, or schema.size().
-size_t FirstOutdated(const Schema& schema, const std::vector<VectorConfig>& wanted) {
+size_t FirstOutdated(const Schema& schema, const std::vector<VectorConfig>& desired) {
   size_t number = 0;
-  while (number < schema.size() && !RebuildTarget(schema, number, wanted).has_value()) ++number;
+  while (number < schema.size() && !RebuildTarget(schema, number, desired).has_value()) ++number;
   return number;
 }
 
@@ -62,22 +62,23 @@ Status CopyRebuildBatch(ShardState& state, size_t number) {
 
 }  // namespace
 
-void IndexRebuilder::Sync(const std::vector<VectorConfig>& wanted) {
+void IndexRebuilder::Sync(const std::vector<VectorConfig>& desired) {
   const std::shared_ptr<ShardState> state = states_.Shared();
   const Schema& schema = state->store->schema();
-  if (FirstOutdated(schema, wanted) == schema.size() &&
+  if (FirstOutdated(schema, desired) == schema.size() &&
       !state->index->rebuild_progress().has_value()) {
     return;
   }
-  background_.Start([this, wanted] { Run(wanted); }, environment_.background);
+  background_.Start([this, desired] { Run(desired); }, environment_.background);
 }
 
-uint64_t IndexRebuilder::CountRemaining(const std::vector<VectorConfig>& wanted) const {
+uint64_t IndexRebuilder::CountRemaining(const std::vector<VectorConfig>& desired) const {
   const auto guard = states_.Enter();
   const ShardState& state = states_.Current();
   uint64_t count = 0;
   for (size_t number = 0; number < state.store->schema().size(); ++number) {
-    const std::optional<VectorConfig> target = RebuildTarget(state.store->schema(), number, wanted);
+    const std::optional<VectorConfig> target =
+        RebuildTarget(state.store->schema(), number, desired);
     if (!target.has_value()) continue;
     const uint64_t total = state.index->Stats(number).live_count;
     if (total == 0) continue;
@@ -92,12 +93,12 @@ uint64_t IndexRebuilder::CountRemaining(const std::vector<VectorConfig>& wanted)
   return count;
 }
 
-void IndexRebuilder::Run(const std::vector<VectorConfig>& wanted) {
+void IndexRebuilder::Run(const std::vector<VectorConfig>& desired) {
   const Deadline deadline = SystemClock().Now() + kRebuildSlice;
-  StatusOr<Step> step = Advance(wanted);
+  StatusOr<Step> step = Advance(desired);
   while (step.ok() && *step == Step::kCopied && SystemClock().Now() < deadline) {
     SleepUntil(SystemClock().Now() + kRebuildPause);
-    step = Advance(wanted);
+    step = Advance(desired);
   }
   Status status = step.status();
   // Until this checkpoint exists, a restart may have to build all indexes from the store.
@@ -110,17 +111,17 @@ void IndexRebuilder::Run(const std::vector<VectorConfig>& wanted) {
   }
 }
 
-StatusOr<IndexRebuilder::Step> IndexRebuilder::Advance(const std::vector<VectorConfig>& wanted) {
+StatusOr<IndexRebuilder::Step> IndexRebuilder::Advance(const std::vector<VectorConfig>& desired) {
   MutexLock lock(states_.apply_mutex());
   const std::shared_ptr<ShardState> state = states_.Shared();
   if (!state->failure.ok() || !state->CheckServeable().ok()) return Step::kWaiting;
   const Schema& schema = state->store->schema();
-  const size_t number = FirstOutdated(schema, wanted);
+  const size_t number = FirstOutdated(schema, desired);
   if (number == schema.size()) {
     state->index->CancelRebuild();  // the settings were changed back
     return Step::kWaiting;
   }
-  const VectorConfig config = *RebuildTarget(schema, number, wanted);
+  const VectorConfig config = *RebuildTarget(schema, number, desired);
   const auto progress = state->index->rebuild_progress();
   if (!progress.has_value() || progress->config != config) {
     VECTRON_RETURN_IF_ERROR(Begin(*state, number, config));

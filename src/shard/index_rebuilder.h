@@ -32,16 +32,16 @@ class IndexRebuilder {
         background_(*background),
         checkpointer_(*checkpointer) {}
 
-  // Continues the work towards `wanted` in the background, for a fraction of a second.
-  void Sync(const std::vector<VectorConfig>& wanted);
-  // Returns the number of vectors that are not yet in an index with the wanted settings.
-  uint64_t CountRemaining(const std::vector<VectorConfig>& wanted) const;
+  // Runs the next time slice of any rebuild that `desired` requires, in the background.
+  void Sync(const std::vector<VectorConfig>& desired);
+  // Returns the number of vectors that are not yet in an index with the desired settings.
+  uint64_t CountRemaining(const std::vector<VectorConfig>& desired) const;
 
  private:
   enum class Step { kCopied, kWaiting, kSwitched };
 
-  void Run(const std::vector<VectorConfig>& wanted);
-  StatusOr<Step> Advance(const std::vector<VectorConfig>& wanted);
+  void Run(const std::vector<VectorConfig>& desired);
+  StatusOr<Step> Advance(const std::vector<VectorConfig>& desired);
   Status Begin(ShardState& state, size_t number, const VectorConfig& config) const;
 
   const ShardOptions& options_;

@@ -19,7 +19,7 @@ namespace vectron::shard {
 // label. Any other id is stored in the pool, and its label encodes its position.
 //
 // Thread safety: any thread may call Resolve with a label that it read from the index under a
-// ReadEpochs guard. All other methods belong to a single writer, except that Serialize may run
+// ReadEpochs guard. Only a single writer may call the other methods, except that Serialize may run
 // concurrently with the writer between Freeze and Thaw.
 class KeyPool {
  public:

@@ -39,9 +39,9 @@ index::IndexOptions IndexOptionsOf(const VectorConfig& config,
 
 // Forwards the methods that all index types share, and provides defaults for the others.
 template <typename Index>
-class IndexOf : public NamedIndex {
+class NamedIndexAdapter : public NamedIndex {
  public:
-  explicit IndexOf(std::unique_ptr<Index> index) : index_(std::move(index)) {}
+  explicit NamedIndexAdapter(std::unique_ptr<Index> index) : index_(std::move(index)) {}
 
   uint64_t Label(Slot slot) const override { return index_->Label(slot); }
   void Delete(Slot slot) override { index_->Delete(slot); }
@@ -63,9 +63,9 @@ class IndexOf : public NamedIndex {
   const std::unique_ptr<Index> index_;
 };
 
-class DenseIndex final : public IndexOf<VectorIndex> {
+class DenseNamedIndex final : public NamedIndexAdapter<VectorIndex> {
  public:
-  using IndexOf::IndexOf;
+  using NamedIndexAdapter::NamedIndexAdapter;
 
   void FinishLoad() override { index_->FinishLoad(); }
   uint64_t FingerprintOf(Slot slot) const override { return index_->FingerprintOf(slot); }
@@ -125,9 +125,9 @@ std::vector<std::vector<TermWeight>> ExamplesOf(const SearchQuery& query) {
   return examples;
 }
 
-class InvertedIndex final : public IndexOf<SparseIndex> {
+class SparseNamedIndex final : public NamedIndexAdapter<SparseIndex> {
  public:
-  using IndexOf::IndexOf;
+  using NamedIndexAdapter::NamedIndexAdapter;
 
   StatusOr<Slot> Put(VectorView vector, uint64_t label) override {
     return index_->Put(TermsOf(vector), label);
@@ -171,9 +171,9 @@ class InvertedIndex final : public IndexOf<SparseIndex> {
   bool DoWork(size_t) override { return index_->Consolidate(); }
 };
 
-class DocumentIndex final : public IndexOf<MultiIndex> {
+class MultiNamedIndex final : public NamedIndexAdapter<MultiIndex> {
  public:
-  using IndexOf::IndexOf;
+  using NamedIndexAdapter::NamedIndexAdapter;
 
   StatusOr<Slot> Put(VectorView vector, uint64_t label) override {
     return index_->Put(vector.values, label);
@@ -216,14 +216,14 @@ index::MultiIndexOptions MultiOptionsOf(const VectorConfig& config) {
 StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Create(const VectorConfig& config,
                                                          const Resources& resources) {
   if (config.is_sparse()) {
-    return std::make_unique<InvertedIndex>(
+    return std::make_unique<SparseNamedIndex>(
         std::make_unique<SparseIndex>(index::SparseIndexOptions{}));
   }
   if (config.is_multi()) {
-    return std::make_unique<DocumentIndex>(std::make_unique<MultiIndex>(MultiOptionsOf(config)));
+    return std::make_unique<MultiNamedIndex>(std::make_unique<MultiIndex>(MultiOptionsOf(config)));
   }
   VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Create(IndexOptionsOf(config, resources)));
-  return std::make_unique<DenseIndex>(std::move(index));
+  return std::make_unique<DenseNamedIndex>(std::move(index));
 }
 
 StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Load(const VectorConfig& config,
@@ -231,14 +231,14 @@ StatusOr<std::unique_ptr<NamedIndex>> NamedIndex::Load(const VectorConfig& confi
                                                        const std::string& path) {
   if (config.is_sparse()) {
     VECTRON_ASSIGN_OR_RETURN(auto index, SparseIndex::Load({}, path));
-    return std::make_unique<InvertedIndex>(std::move(index));
+    return std::make_unique<SparseNamedIndex>(std::move(index));
   }
   if (config.is_multi()) {
     VECTRON_ASSIGN_OR_RETURN(auto index, MultiIndex::Load(MultiOptionsOf(config), path));
-    return std::make_unique<DocumentIndex>(std::move(index));
+    return std::make_unique<MultiNamedIndex>(std::move(index));
   }
   VECTRON_ASSIGN_OR_RETURN(auto index, VectorIndex::Load(IndexOptionsOf(config, resources), path));
-  return std::make_unique<DenseIndex>(std::move(index));
+  return std::make_unique<DenseNamedIndex>(std::move(index));
 }
 
 }  // namespace vectron::shard

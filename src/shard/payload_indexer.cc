@@ -39,8 +39,9 @@ Status PayloadIndexer::PrepareFilterContext(FilterContext* filter_context) const
   for (;;) {
     VECTRON_RETURN_IF_ERROR(AcquireReadView(*state, filter_context));
     const PayloadIndexes& columns = *filter_context->columns;
-    if ((!filter_context->declares || columns.IsDeclared(filter_context->filter)) &&
-        columns.Covers(filter_context->filter, filter_context->values, *filter_context->view)) {
+    if ((!filter_context->declares_indexes || columns.IsDeclared(filter_context->filter)) &&
+        columns.Covers(filter_context->filter, filter_context->values_path,
+                       *filter_context->view)) {
       return OkStatus();
     }
     VECTRON_RETURN_IF_ERROR(CheckBudget());
@@ -68,7 +69,7 @@ uint64_t PayloadIndexer::CountUnindexedPayloads(const FilterRef& filter) const {
 
 Status PayloadIndexer::Declare(const FilterRef& filter, FilterContext* filter_context) const {
   VECTRON_ASSIGN_OR_RETURN(filter_context->filter, CompileFilter(filter));
-  filter_context->declares = true;
+  filter_context->declares_indexes = true;
   return PrepareFilterContext(filter_context);
 }
 
@@ -151,9 +152,9 @@ Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filt
 Status PayloadIndexer::RunColumnBuild(ShardState& state,
                                       const FilterContext& filter_context) const {
   PayloadIndexes& columns = *filter_context.columns;
-  if (filter_context.declares) columns.Declare(filter_context.filter);
+  if (filter_context.declares_indexes) columns.Declare(filter_context.filter);
   PayloadIndexes::PendingColumns pending =
-      columns.BeginBuild(filter_context.filter, filter_context.values);
+      columns.BeginBuild(filter_context.filter, filter_context.values_path);
   FilterContext latest;
   latest.view = filter_context.view;
   for (;;) {

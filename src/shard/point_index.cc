@@ -42,7 +42,7 @@ const NamedVector* FindVector(std::span<const NamedVector> vectors, std::string_
 
 // A point that is replaced during a search may appear twice, with its old and new vectors. Keeps
 // the nearer hit.
-bool DropRepeated(std::vector<index::Hit>* hits) {
+bool RemoveDuplicates(std::vector<index::Hit>* hits) {
   absl::flat_hash_set<uint64_t> seen;
   seen.reserve(hits->size());
   const auto repeated = [&](const index::Hit& hit) { return !seen.insert(hit.label).second; };
@@ -52,7 +52,7 @@ bool DropRepeated(std::vector<index::Hit>* hits) {
   return any;
 }
 
-bool HasRepeated(const std::vector<index::Hit>& hits) {
+bool HasDuplicates(const std::vector<index::Hit>& hits) {
   // For the usual small result, comparing all pairs is faster than hashing.
   constexpr size_t kPairwiseMax = 32;
   if (hits.size() > kPairwiseMax) {
@@ -135,9 +135,10 @@ StatusOr<PointIndex::Field> PointIndex::MakeField(size_t number, const VectorCon
   if (config.on_disk && !config.is_sparse() && !config.is_multi()) {
     field.stored = std::make_shared<StoredVectors>(resources.database, number, pool_);
   }
-  const NamedIndex::Resources own{resources.memory, field.stored};
-  VECTRON_ASSIGN_OR_RETURN(field.index, path.empty() ? NamedIndex::Create(config, own)
-                                                     : NamedIndex::Load(config, own, path));
+  const NamedIndex::Resources index_resources{resources.memory, field.stored};
+  VECTRON_ASSIGN_OR_RETURN(field.index, path.empty()
+                                            ? NamedIndex::Create(config, index_resources)
+                                            : NamedIndex::Load(config, index_resources, path));
   return field;
 }
 
@@ -192,7 +193,7 @@ void PointIndex::RetireIdsOf(const PointIndex& previous) {
   labels.erase(std::unique(labels.begin(), labels.end()), labels.end());
   for (const uint64_t label : labels) {
     const PointId id = pool_->Resolve(label);
-    RetireIfGone(id, IdTable::HashOf(id), label);
+    RetireIfUnused(id, IdTable::HashOf(id), label);
   }
 }
 
@@ -290,7 +291,7 @@ StatusOr<uint64_t> PointIndex::LabelFor(const PointId& id, uint32_t hash) {
   return pool_->Add(id);
 }
 
-void PointIndex::RetireIfGone(const PointId& id, uint32_t hash, uint64_t label) {
+void PointIndex::RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label) {
   if (!KeyPool::IsPooledLabel(label)) return;
   for (const Field& field : fields_) {
     if (FindSlot(field, id, hash) != kNoSlot) return;
@@ -368,7 +369,7 @@ void PointIndex::Remove(const PointId& id) {
     label = field.index->Label(slot);
     Erase(field, hash, slot);
   }
-  RetireIfGone(id, hash, label);
+  RetireIfUnused(id, hash, label);
 }
 
 bool PointIndex::HoldsExactly(const PointId& id, uint32_t hash,
@@ -453,12 +454,12 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
   const NamedIndex& index = *fields_[number].index;
   OrderByIds(after, &options);
   VECTRON_ASSIGN_OR_RETURN(std::vector<index::Hit> hits, index.Search(query, options));
-  if (HasRepeated(hits)) {
+  if (HasDuplicates(hits)) {
     // Rare. Search again with a larger k so that enough distinct hits remain.
     const uint32_t k = options.k;
     options.k = k * 2;
     VECTRON_ASSIGN_OR_RETURN(hits, index.Search(query, options));
-    DropRepeated(&hits);
+    RemoveDuplicates(&hits);
     if (hits.size() > k) hits.resize(k);
   }
   std::vector<Neighbor> neighbors;
@@ -483,15 +484,15 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::SearchByExamples(
   return neighbors;
 }
 
-CheckpointPolicy::Observed PointIndex::Observe() const {
-  CheckpointPolicy::Observed observed;
-  observed.change_count = change_count_.load(std::memory_order_relaxed);
+CheckpointPolicy::IndexCounts PointIndex::Counts() const {
+  CheckpointPolicy::IndexCounts counts;
+  counts.change_count = change_count_.load(std::memory_order_relaxed);
   for (const Field& field : fields_) {
     const index::IndexStats stats = field.index->Stats();
-    observed.vector_count += stats.live_count;
-    observed.unindexed_vector_count += stats.unindexed_vector_count;
+    counts.vector_count += stats.live_count;
+    counts.unindexed_vector_count += stats.unindexed_vector_count;
   }
-  return observed;
+  return counts;
 }
 
 bool PointIndex::HasOversizedCheckpoint() const {

@@ -25,9 +25,9 @@
 
 namespace vectron::shard {
 
-// What the indexes of a shard use from their environment. Both must outlive them.
+// Dependencies of a shard's vector indexes. Both must outlive the indexes.
 struct IndexResources {
-  const storage::Database* database = nullptr;  // The store's. Holds the `on_disk` vectors.
+  const storage::Database* database = nullptr;  // Stores the `on_disk` vectors.
   MemoryLimit* memory = nullptr;                // Null means unlimited.
 };
 
@@ -107,8 +107,9 @@ class PointIndex {
                                                const IndexResources& resources) const;
   // Retires the ids that only the removed vectors of `previous` used. Call once, after Derive.
   void RetireIdsOf(const PointIndex& previous);
-  // Starts a second index for vector `number` with the settings in `config`, in place of any other
-  // rebuild. It receives all later writes and is not searched. If one fails, the rebuild ends.
+  // Starts a second index for vector `number` with the settings in `config`, cancelling any other
+  // rebuild. It receives all later writes and is not searched. If a write to it fails, the rebuild
+  // is cancelled.
   Status BeginRebuild(size_t number, const VectorConfig& config, const IndexResources& resources);
   // Adds the current value of a point's vector to the second index, unless it is there already.
   Status CopyToRebuild(const PointId& id, VectorView vector);
@@ -152,7 +153,7 @@ class PointIndex {
   };
   std::optional<RebuildProgress> rebuild_progress() const;
   // Returns totals over all named vectors. change_count starts at 0 in Create and Load.
-  CheckpointPolicy::Observed Observe() const;
+  CheckpointPolicy::IndexCounts Counts() const;
   // Whether a new checkpoint would be much smaller than the one that Load read.
   bool HasOversizedCheckpoint() const;
   // Returns the memory that the indexes of all vectors use.
@@ -162,6 +163,7 @@ class PointIndex {
                                                 uint64_t bytes_per_second_max) const;
 
  private:
+  // The index of one named vector, and the table that maps point ids to its slots.
   struct Field {
     // All are shared with the indexes that Derive returns.
     std::shared_ptr<NamedIndex> index;
@@ -181,10 +183,10 @@ class PointIndex {
 
   PointIndex(const Schema& schema, ReadEpochs* epochs) : schema_(schema), epochs_(epochs) {}
 
-  // Returns a field for vector `number` that is loaded from `path`, or empty if that is empty.
+  // Loads the index of vector `number` from `path`, or creates an empty one if `path` is empty.
   StatusOr<Field> MakeField(size_t number, const VectorConfig& config,
                             const IndexResources& resources, const std::string& path = "") const;
-  // Loads the key pool from `path`, and enters the points with pooled ids into the id tables.
+  // Loads the key pool from `path`, and inserts the points with pooled ids into the id tables.
   Status LoadPooledIds(const std::string& path, std::span<const PooledSlot> pooled);
   index::Slot FindSlot(const Field& field, const PointId& id, uint32_t hash) const;
   bool LabelLess(uint64_t a, uint64_t b) const;
@@ -194,7 +196,7 @@ class PointIndex {
   // Returns the id's label, allocating one if no index contains the point.
   StatusOr<uint64_t> LabelFor(const PointId& id, uint32_t hash);
   // Retires the label if no index contains the point any more.
-  void RetireIfGone(const PointId& id, uint32_t hash, uint64_t label);
+  void RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label);
   void Erase(Field& field, uint32_t hash, index::Slot slot);
   // `old` is kNoSlot if the point did not have this vector.
   Status Replace(size_t number, uint32_t hash, index::Slot old, uint64_t label, VectorView vector,

@@ -44,8 +44,8 @@ TEST(ReadEpochsTest, NothingIsReclaimedWhileVisibleToReader) {
       for (int i = 0; i < 10; ++i) failure_count += cell->value.load() == 0 ? 1 : 0;
     }
   };
-  Thread first("gate-reader-1", ThreadPriority::kNormal, read);
-  Thread second("gate-reader-2", ThreadPriority::kNormal, read);
+  Thread first("reader-1", ThreadPriority::kNormal, read);
+  Thread second("reader-2", ThreadPriority::kNormal, read);
   struct Retired {
     Cell* cell;
     uint64_t epoch;

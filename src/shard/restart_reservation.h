@@ -19,12 +19,12 @@ class RestartReservation {
   RestartReservation& operator=(const RestartReservation&) = delete;
 
   // Records the current size of the index.
-  void Observe(uint64_t index_bytes);
+  void SetIndexBytes(uint64_t index_bytes);
   // Call when a checkpoint takes its snapshot of the index, and when that checkpoint is durable.
   void BeginCheckpoint(uint64_t index_bytes);
   void EndCheckpoint();
 
-  // Whether writes are being rejected, and a checkpoint would release enough to be worth its cost.
+  // Returns true if writes are being rejected and a checkpoint would release significant memory.
   bool NeedsCheckpoint() const;
 
  private:
@@ -32,11 +32,11 @@ class RestartReservation {
 
   MemoryLimit* const memory_;
   mutable Mutex mutex_;
-  // Invariant: index_bytes_ <= peak_since_cut_bytes_ <= peak_bytes_.
+  // Invariant: index_bytes_ <= peak_since_begin_bytes_ <= peak_bytes_.
   uint64_t index_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
-  uint64_t peak_since_cut_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
-  uint64_t peak_bytes_ ABSL_GUARDED_BY(mutex_) =
-      0;  // Since the snapshot of the durable checkpoint.
+  uint64_t peak_since_begin_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
+  // The peak since the last durable checkpoint took its snapshot.
+  uint64_t peak_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   uint64_t reserved_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
 };
 

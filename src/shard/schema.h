@@ -16,7 +16,7 @@ namespace vectron::shard {
 // The history of one vector number, which is reused after its vector is removed (ADR 67).
 struct VectorSlot {
   // The log index at which a vector was last added or removed here, or 0. Records that were written
-  // earlier do not have this vector, whatever their mask says.
+  // earlier do not have this vector, regardless of their mask.
   uint64_t since = 0;
   bool is_vacant = false;  // The number's VectorConfig is a placeholder that holds no vectors.
 

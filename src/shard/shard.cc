@@ -32,13 +32,13 @@ constexpr size_t kStageBytes = 32 << 20;
 
 constexpr std::chrono::milliseconds kPollPeriod{1};
 // Both waits are bounded because a checkpoint or verification may pin the memory for a long time.
-constexpr std::chrono::seconds kReliefTimeout{1};
+constexpr std::chrono::seconds kReclaimTimeout{1};
 constexpr std::chrono::seconds kUnloadTimeout{10};
 
 // Returns true if a snapshot file may be modified after it is installed.
 bool IsMutable(const std::string& name) {
-  constexpr std::string_view kNeverWrittenTo[] = {".sst", ".blob", ".hnsw", ".sparse", ".multi"};
-  return std::none_of(std::begin(kNeverWrittenTo), std::end(kNeverWrittenTo),
+  constexpr std::string_view kImmutableSuffixes[] = {".sst", ".blob", ".hnsw", ".sparse", ".multi"};
+  return std::none_of(std::begin(kImmutableSuffixes), std::end(kImmutableSuffixes),
                       [&](std::string_view suffix) { return name.ends_with(suffix); });
 }
 
@@ -60,22 +60,22 @@ std::vector<PointId> TouchedIds(const WriteOp& write) {
   return ids;
 }
 
-// Returns the description that must replace `current` before `command`, the entry at `index`, is
-// applied to `stored`. Returns null if none does, which is the case once it has been replaced.
+// Returns the description to install before `command`, the entry at `index`, is applied to
+// `stored`. Returns null if `current` is already correct.
 DescriptionPtr DescriptionNeededBy(const Command& command, LogIndex index,
                                    const Description& current, const StoreState& stored) {
   // An initial replica that was created late took its vectors from a newer map than the others.
   // While it is empty, the log overrides them, and a later fence entry repeats the change.
   const DescriptionPtr& logged = command.header.description;
-  const bool is_pristine =
+  const bool is_unmodified =
       stored.fence.version() == 0 && stored.hash.point_count == 0 && current.slots.empty();
-  if (is_pristine && logged != nullptr && !HasSameVectors(*logged, current)) return logged;
+  if (is_unmodified && logged != nullptr && !HasSameVectors(*logged, current)) return logged;
   if (!command.desired_vectors.has_value() || !command.fence.has_value() ||
       command.fence->version() <= stored.fence.version()) {
     return nullptr;
   }
-  Description next = WithVectors(current, *command.desired_vectors, stored.fence.version(),
-                                 command.fence->version(), index.value());
+  Description next = WithDesiredVectors(current, *command.desired_vectors, stored.fence.version(),
+                                        command.fence->version(), index.value());
   return next == current ? nullptr : std::make_shared<const Description>(std::move(next));
 }
 
@@ -159,7 +159,7 @@ Status Shard::CheckRoute(uint64_t range_version) const {
 
 // Called during apply, so the result must depend only on the state.
 Status Shard::CheckRouteIn(const ShardState& state, uint64_t range_version) const {
-  const uint64_t present = state.is_blank() ? 0 : state.store->description()->version;
+  const uint64_t present = state.is_uninitialized() ? 0 : state.store->description()->version;
   if (range_version == present) return OkStatus();
   return MakeError(
       range_version < present ? Reason::kStaleEpoch : Reason::kUnavailable,
@@ -174,9 +174,9 @@ Fence Shard::fence() const {
   return {state.fence_by_name, by_alias};
 }
 
-bool Shard::IsDescribedInLog() const {
+bool Shard::IsDescriptionInLog() const {
   const auto guard = states_.Enter();
-  return states_.Current().is_described_in_log.load(std::memory_order_relaxed);
+  return states_.Current().is_description_in_log.load(std::memory_order_relaxed);
 }
 
 LogIndex Shard::DurableIndex() const {
@@ -189,7 +189,7 @@ LogIndex Shard::DurableIndex() const {
 // Deletes and overwrites are applied much faster than old vectors are removed from the graph.
 // Nothing else throttles log replay, so it could need twice the memory that the shard used before
 // the restart.
-bool Shard::RelieveMemory() {
+bool Shard::ReclaimMemoryBeforeApply() {
   if (environment_.memory == nullptr) return true;
   const std::shared_ptr<ShardState> state = states_.Shared();
   const auto has_backlog = [&] {
@@ -199,13 +199,14 @@ bool Shard::RelieveMemory() {
     }
     return false;
   };
-  const Deadline deadline = SystemClock().Now() + kReliefTimeout;
-  bool has_worked = false;
+  const Deadline deadline = SystemClock().Now() + kReclaimTimeout;
+  bool made_progress = false;
   while (environment_.memory->Pressure() == MemoryPressure::kCritical && has_backlog()) {
-    // New entries are not held up for longer: at this pressure, leaders accept only deletes.
-    if (SystemClock().Now() >= deadline) return state->serveable() || !has_worked;
+    // After the timeout, only a replay keeps waiting. New entries may proceed, because leaders
+    // accept only deletes at this pressure.
+    if (SystemClock().Now() >= deadline) return state->serveable() || !made_progress;
     if (DoIndexWork(kRecordsPerRead)) {
-      has_worked = true;
+      made_progress = true;
     } else {
       SleepUntil(SystemClock().Now() + kPollPeriod);
     }
@@ -214,7 +215,8 @@ bool Shard::RelieveMemory() {
 }
 
 StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> entries) {
-  if (!RelieveMemory()) return MakeError(Reason::kDeadlineExceeded, "apply yielded to free memory");
+  if (!ReclaimMemoryBeforeApply())
+    return MakeError(Reason::kDeadlineExceeded, "apply yielded to free memory");
   MutexLock lock(states_.apply_mutex());
   std::shared_ptr<ShardState> state = states_.Shared();
   VECTRON_RETURN_IF_ERROR(state->CorruptionStatus());
@@ -240,10 +242,10 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
     results.insert(results.end(), old_count, ApplyResult(std::string()));
     if (state->serveable()) LogReady(*state);
   }
-  turn_work_ = 0;
+  apply_work_ = 0;
   for (entries = entries.subspan(old_count); !entries.empty();) {
     StatusOr<std::vector<ApplyResult>> batch_results =
-        turn_work_ < options_.apply_turn_work_max
+        apply_work_ < options_.apply_yield_work
             ? ApplyNext(&state, entries)
             : MakeError(Reason::kDeadlineExceeded, "apply yielded to other shards");
     if (!batch_results.ok()) {
@@ -285,7 +287,7 @@ Status Shard::Replay(ShardState& state, std::span<const CommittedEntry> entries)
   for (const CommittedEntry& entry : entries) {
     if (entry.command.empty()) continue;
     VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
-    if (command.header.description != nullptr) state.is_described_in_log = true;
+    if (command.header.description != nullptr) state.is_description_in_log = true;
     if (!command.op.has_value()) continue;
     VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(ReconcileIndex(state, TouchedIds(*command.op))));
   }
@@ -316,19 +318,19 @@ Status Shard::ReconcileIndex(ShardState& state, std::span<const PointId> ids) {
 
 StatusOr<std::vector<ApplyResult>> Shard::ApplyNext(std::shared_ptr<ShardState>* state,
                                                     std::span<const CommittedEntry> entries) {
-  if (!(*state)->is_blank()) return ApplyBatch(**state, entries);
+  if (!(*state)->is_uninitialized()) return ApplyBatch(**state, entries);
   const auto first_command = std::find_if(entries.begin(), entries.end(),
                                           [](const auto& entry) { return !entry.command.empty(); });
-  const auto blank_count = static_cast<size_t>(first_command - entries.begin());
-  if (blank_count > 0) return ApplyBatch(**state, entries.first(blank_count));
-  VECTRON_RETURN_IF_ERROR(LearnDescription(**state, entries.front()));
+  const auto noop_count = static_cast<size_t>(first_command - entries.begin());
+  if (noop_count > 0) return ApplyBatch(**state, entries.first(noop_count));
+  VECTRON_RETURN_IF_ERROR(InitializeFromLog(**state, entries.front()));
   *state = states_.Shared();
   return ApplyBatch(**state, entries);
 }
 
-Status Shard::LearnDescription(const ShardState& blank, const CommittedEntry& entry) {
+Status Shard::InitializeFromLog(const ShardState& uninitialized, const CommittedEntry& entry) {
   VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
-  ShardState::InitialState first{command.header.description, blank.applied()};
+  ShardState::InitialState first{command.header.description, uninitialized.applied()};
   if (first.description == nullptr) {
     first.description = std::make_shared<const Description>(options_.description);
   }
@@ -354,7 +356,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
     VECTRON_RETURN_IF_ERROR(states_.ChangeDescription(std::move(needed), options_, environment_));
     return results;
   }
-  turn_work_ += stage.work_used();
+  apply_work_ += stage.work_used();
   Status status = results.status();
   // Check first, because the index update must not fail once the store is written.
   if (status.ok()) status = CheckSparseMemory(state, stage);
@@ -383,7 +385,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
   std::vector<ApplyResult> results;
   std::vector<consensus::SessionChange> session_changes;
   for (const CommittedEntry& entry : entries) {
-    if (stage->held_bytes() >= kStageBytes || stage->work_used() >= options_.apply_turn_work_max)
+    if (stage->held_bytes() >= kStageBytes || stage->work_used() >= options_.apply_yield_work)
       break;
     if (entry.command.empty()) {
       results.emplace_back(std::string());
@@ -394,7 +396,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
       continue;
     }
     VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
-    if (command.header.description != nullptr) state.is_described_in_log = true;
+    if (command.header.description != nullptr) state.is_description_in_log = true;
     if (DescriptionPtr next = DescriptionNeededBy(command, entry.index, *state.store->description(),
                                                   stage->state())) {
       if (!results.empty()) break;
@@ -455,7 +457,7 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
     });
   };
   const auto check_memory = [memory](uint64_t term_count) {
-    // Memory pressure stops a series of smaller writes in time.
+    // Small writes need no check, because admission control stops them before the limit.
     constexpr uint64_t kSmallDivisor = 64;
     const uint64_t bytes = term_count * kSparseTermBytes;
     return bytes <= memory->limit_bytes() / kSmallDivisor ||
@@ -588,8 +590,8 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
         VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutable));
         const ShardState::InitialState first{
             std::make_shared<const Description>(options_.description), {}};
-        return ShardState::Open(next, ShardState::Mode::kAdopt, first, options_, environment_,
-                                states_.epochs());
+        return ShardState::Open(next, ShardState::Mode::kFromSnapshot, first, options_,
+                                environment_, states_.epochs());
       });
   if (reserves) memory->Unreserve(bytes);
   return Annotate(status, context);
@@ -739,11 +741,11 @@ StatusOr<StateHash> Shard::Verify(LogIndex mark,
     return MakeError(Reason::kUnavailable, "the replica changed during the verification");
   }
   if (!check.ok()) return state->RecordIfCorrupt(check.status());
-  if (check->kept == check->computed) return *hash_at_mark;
+  if (check->stored == check->computed) return *hash_at_mark;
   return Corruption(fmt::format(
       "shard {}: the {} stored points do not match the {} that were written, as of log index {}",
-      options_.shard.value(), check->computed.point_count, check->kept.point_count,
-      check->kept.index.value()));
+      options_.shard.value(), check->computed.point_count, check->stored.point_count,
+      check->stored.index.value()));
 }
 
 bool Shard::DoIndexWork(size_t count_max) {
@@ -767,9 +769,9 @@ void Shard::Tick() {
                       environment_.background);
     return;
   }
-  state->restart_reservation.Observe(state->index->MemoryBytes());
+  state->restart_reservation.SetIndexBytes(state->index->MemoryBytes());
   if (state->restart_reservation.NeedsCheckpoint()) checkpointer_.StartCheckpoint();
-  if (state->checkpoint_policy.IsDue(state->index->Observe(), now)) checkpointer_.StartFlush();
+  if (state->checkpoint_policy.IsDue(state->index->Counts(), now)) checkpointer_.StartFlush();
 }
 
 Garbage Shard::garbage() const {

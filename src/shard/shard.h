@@ -62,8 +62,8 @@ class WriteStage;
 // - BackgroundRunner: runs one background task at a time.
 //
 // Thread safety: Apply and RestoreSnapshot must be called by one thread at a time
-// (consensus/state_machine.h). All other methods may be called from any thread. StateHolder states
-// the lock order, and ShardReader states which reads may wait.
+// (consensus/state_machine.h). All other methods may be called from any thread. See StateHolder for
+// the lock order, and ShardReader for which reads may block.
 class Shard : public consensus::StateMachine {
  public:
   // Opens the shard, creating it unless it exists or `must_exist` is set. A missing or corrupt
@@ -127,16 +127,17 @@ class Shard : public consensus::StateMachine {
   // Get and Scroll reflect all entries up to this index. A Search that selects no fields reflects
   // no later entry. It is ahead of AppliedIndex() while Apply is updating the vector index.
   LogIndex StoredIndex() const;
-  // The description as of the applied entries. Null for a blank replica, which serves no reads.
+  // The description as of the applied entries. Null for an uninitialized replica, which serves no
+  // reads.
   DescriptionPtr description() const;
   // Checks the range version that a request was routed with. Returns STALE_EPOCH if it is older
   // than the shard's, and UNAVAILABLE if it is newer.
   Status CheckRoute(uint64_t range_version) const;
-  // The highest fence applied so far.
+  // The highest fence (model/fence.h) applied so far.
   Fence fence() const;
   // Returns true if the log is known to contain the description. Until then, new entries should
   // carry it for replicas that start from the log.
-  bool IsDescribedInLog() const;
+  bool IsDescriptionInLog() const;
 
   // Upper bound on the log index that any completed read has observed.
   LogIndex SeenIndex() const;
@@ -181,12 +182,12 @@ class Shard : public consensus::StateMachine {
   bool HasPayloadIndexes(const FilterRef& filter) const;
   // Returns the number of points that must still be read to build the indexes for `filter`.
   uint64_t CountUnindexedPayloads(const FilterRef& filter) const;
-  // Rebuilds, in the background, the vector indexes whose settings differ from those in `wanted`.
+  // Rebuilds, in the background, the vector indexes whose settings differ from those in `desired`.
   // Call about once a second; it is cheap if the indexes are up to date.
-  void SyncVectorIndexes(const std::vector<VectorConfig>& wanted) { rebuilder_.Sync(wanted); }
+  void SyncVectorIndexes(const std::vector<VectorConfig>& desired) { rebuilder_.Sync(desired); }
   // Returns the number of vectors that these rebuilds have yet to index.
-  uint64_t CountVectorsToRebuild(const std::vector<VectorConfig>& wanted) const {
-    return rebuilder_.CountRemaining(wanted);
+  uint64_t CountVectorsToRebuild(const std::vector<VectorConfig>& desired) const {
+    return rebuilder_.CountRemaining(desired);
   }
   struct ScrubProgress {
     uint64_t read_bytes = 0;
@@ -229,12 +230,12 @@ class Shard : public consensus::StateMachine {
   // Updates these points in the index to match the store.
   Status ReconcileIndex(ShardState& state, std::span<const PointId> ids)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
-  // Applies a prefix of `entries` and returns its results. If `*state` is blank, the first entry
-  // with a command initializes the shard and replaces `*state`.
+  // Applies a prefix of `entries` and returns its results. If `*state` is uninitialized, the first
+  // entry with a command initializes the shard and replaces `*state`.
   StatusOr<std::vector<consensus::ApplyResult>> ApplyNext(
       std::shared_ptr<ShardState>* state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
-  Status LearnDescription(const ShardState& blank, const consensus::CommittedEntry& entry)
+  Status InitializeFromLog(const ShardState& uninitialized, const consensus::CommittedEntry& entry)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   StatusOr<Command> Decode(const consensus::CommittedEntry& entry) const;
   Status CheckRouteIn(const ShardState& state, uint64_t range_version) const;
@@ -261,8 +262,8 @@ class Shard : public consensus::StateMachine {
   // restored.
   Status UnloadIndex();
   // Under critical memory pressure, frees deleted vectors before more entries are applied. Returns
-  // false if a log replay must wait for more of that.
-  bool RelieveMemory();
+  // false if log replay must pause until more are freed.
+  bool ReclaimMemoryBeforeApply();
 
   uint64_t UnindexedCountMax(const VectorConfig& config) const;
 
@@ -281,7 +282,7 @@ class Shard : public consensus::StateMachine {
   std::map<LogIndex, consensus::ApplyResult> unreported_results_
       ABSL_GUARDED_BY(states_.apply_mutex());
   // Work units used by the current Apply call.
-  uint64_t turn_work_ ABSL_GUARDED_BY(states_.apply_mutex()) = 0;
+  uint64_t apply_work_ ABSL_GUARDED_BY(states_.apply_mutex()) = 0;
 };
 
 }  // namespace vectron::shard

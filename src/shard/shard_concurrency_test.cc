@@ -125,7 +125,7 @@ TEST_F(ShardConcurrencyTest, HitScoreVectorAndPayloadComeFromSameVersion) {
   ASSERT_TRUE(Upsert(points_at(0)).ok());
   std::atomic<uint64_t> search_count{0};
   std::atomic<uint64_t> wrong_score_count{0};
-  std::atomic<uint64_t> disordered_count{0};
+  std::atomic<uint64_t> unsorted_count{0};
   for (const bool with_vectors : {false, true}) {
     Spawn("search", [&, with_vectors] {
       SearchQuery query;
@@ -138,7 +138,7 @@ TEST_F(ShardConcurrencyTest, HitScoreVectorAndPayloadComeFromSameVersion) {
         wrong_score_count += hit.record.payload == "{\"x\":" + x + "}" ? 0 : 1;
         if (with_vectors) wrong_score_count += hit.record.vectors[0].values[0] == hit.score ? 0 : 1;
       }
-      disordered_count +=
+      unsorted_count +=
           std::is_sorted(found->begin(), found->end(),
                          [](const auto& a, const auto& b) {
                            return std::tie(a.score, a.record.id) < std::tie(b.score, b.record.id);
@@ -151,7 +151,7 @@ TEST_F(ShardConcurrencyTest, HitScoreVectorAndPayloadComeFromSameVersion) {
   for (int i = 0; i < 1000 || search_count < 500; ++i) ASSERT_TRUE(Upsert(points_at(i)).ok());
   StopAll();
   EXPECT_EQ(wrong_score_count, 0u);
-  EXPECT_EQ(disordered_count, 0u);
+  EXPECT_EQ(unsorted_count, 0u);
 }
 
 TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
@@ -198,7 +198,7 @@ TEST_F(ShardConcurrencyTest, PayloadIndexBuildDoesNotWaitForBackgroundPool) {
   ASSERT_TRUE(Upsert({{PointId(1), {{"", Vector(1)}}, "{\"colour\":\"red\"}"}}).ok());
   MakeDurable();
   Kill();
-  ThreadPool foreground({.name = "awaited"});
+  ThreadPool foreground({.name = "foreground"});
   ShardEnvironment environment = Environment();
   environment.foreground = &foreground;
   auto opened = Shard::Open(options_, environment);

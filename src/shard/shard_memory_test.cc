@@ -42,27 +42,27 @@ class ShardMemoryTest : public ShardFixture {
   MemoryLimit memory_{kLimitBytes, [this] { return used_bytes_.load(); }};
 };
 
-TEST_F(ShardMemoryTest, MemoryOfDeletedVectorsIsKeptForARestartUntilACheckpoint) {
+TEST_F(ShardMemoryTest, FreedMemoryIsReservedForRestartUntilCheckpoint) {
   const std::vector<PointId> ids = StoreDense(600);
   LinkAll();
   const uint64_t peak_bytes = shard_->Stats().index_bytes;
   ASSERT_TRUE(Write(DeletePoints{ids}).ok());
   const Deadline deadline = SystemClock().Now() + std::chrono::seconds(30);
-  const auto is_late = [&] { return SystemClock().Now() > deadline; };
+  const auto has_timed_out = [&] { return SystemClock().Now() > deadline; };
   while (shard_->Stats().index_bytes + (1 << 20) > peak_bytes) {
-    ASSERT_FALSE(is_late());
+    ASSERT_FALSE(has_timed_out());
     shard_->DoIndexWork(64);
   }
   used_bytes_ = memory_.full_bytes() - (512 << 10);
   EXPECT_EQ(ReasonOf(memory_.CheckGrowth(1)), Reason::kMemoryFull);
   while (!memory_.CheckGrowth(1).ok()) {
-    ASSERT_FALSE(is_late());
+    ASSERT_FALSE(has_timed_out());
     shard_->Tick();
     SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
   }
 }
 
-TEST_F(ShardMemoryTest, ACommittedWriteIsNotAppliedWhileItsNewSparseTermsDoNotFit) {
+TEST_F(ShardMemoryTest, ApplyFailsWhileNewSparseTermsExceedMemory) {
   std::vector<uint32_t> indices(20'000);
   std::iota(indices.begin(), indices.end(), 0u);
   const NamedVector words{"words", std::vector<float>(indices.size(), 1), indices};
@@ -77,7 +77,7 @@ TEST_F(ShardMemoryTest, ACommittedWriteIsNotAppliedWhileItsNewSparseTermsDoNotFi
   EXPECT_EQ(shard_->Stats().point_count, 2u);
 }
 
-TEST_F(ShardMemoryTest, ASearchIsChargedForTheHitsThatItCanFind) {
+TEST_F(ShardMemoryTest, SearchMemoryChargeIsCappedByPointCount) {
   StoreDense(100);
   for (const uint32_t offset : {0u, 50u, UINT32_MAX - 1}) {
     const SearchQuery query{

@@ -24,8 +24,9 @@ struct ShardOptions {
   bool must_exist = false;
   // Description for the shard's initial replicas. Ignored if the store already has one.
   Description description;
-  // Set for a replica that joins an existing group. It starts blank and reads its description from
-  // the log or a snapshot. `description` is then the fallback for old log entries that have none.
+  // Set for a replica that joins an existing group. It starts uninitialized and reads its
+  // description from the log or a snapshot. `description` is then the fallback for old log entries
+  // that have none.
   bool joins = false;
 
   // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
@@ -42,7 +43,7 @@ struct ShardOptions {
   uint64_t checkpoint_bytes_per_second_max = 0;  // 0 means unlimited.
   // Apply yields between entries after this many work units, so that a backlog of expensive writes
   // does not block other shards, a checkpoint, a drop or a shutdown.
-  uint64_t apply_turn_work_max = 250'000'000;
+  uint64_t apply_yield_work = 250'000'000;
   size_t write_buffer_bytes = 24 << 20;  // For the vectors column family. The others use less.
 };
 

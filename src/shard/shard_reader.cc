@@ -25,8 +25,8 @@
 namespace vectron::shard {
 namespace {
 
-// Keeps the multiples of k that a search computes within 32 bits. More hits than this need tens of
-// gigabytes of budget.
+// Keeps the multiples of k that a search computes within 32 bits. More hits would need a memory
+// budget of tens of gigabytes.
 constexpr uint32_t kHitCountMax = uint32_t{1} << 28;
 // Memory per hit of a search, in the forms that exist at the same time.
 constexpr size_t kHitBytes =
@@ -69,12 +69,12 @@ uint32_t BaseEf(const SearchQuery& query, uint32_t default_ef, const VectorConfi
 // different hits, especially with narrow beams. All pages after the first therefore use a wide
 // beam, rounded so that consecutive pages share the same width.
 uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const VectorConfig& config) {
-  constexpr uint32_t kPageBeamMin = 256;
+  constexpr uint32_t kPageEfMin = 256;
   const uint32_t ef = BaseEf(query, default_ef, config);
-  if (query.after.has_value()) return std::max(ef, kPageBeamMin);
+  if (query.after.has_value()) return std::max(ef, kPageEfMin);
   return query.offset == 0
              ? ef
-             : std::max({ef, kPageBeamMin, std::bit_ceil(2 * RequestedHitCount(query))});
+             : std::max({ef, kPageEfMin, std::bit_ceil(2 * RequestedHitCount(query))});
 }
 
 // Returns the number of extra hits to fetch on the given search attempt.
@@ -86,10 +86,11 @@ FilterRef FilterOrAll(const FilterRef& filter) { return filter.empty() ? MatchAl
 }  // namespace
 
 template <typename Read>
-auto ShardReader::ReadFrom(const FilterRef& filter, Read&& read, const PayloadPath* values) const {
+auto ShardReader::ReadFrom(const FilterRef& filter, Read&& read,
+                           const PayloadPath* values_path) const {
   using Result = decltype(read(states_.Current(), nullptr));
   FilterContext filter_context;
-  filter_context.values = values;
+  filter_context.values_path = values_path;
   if (!filter.empty()) {
     StatusOr<Filter> parsed = CompileFilter(filter);
     if (!parsed.ok()) return Result(parsed.status());

@@ -53,9 +53,10 @@ class ShardReader {
 
  private:
   // Returns read(state, filter_context), called under an epoch guard. The context is null if
-  // `filter` is empty. If `values` is not null, the column for that path is prepared too.
+  // `filter` is empty. If `values_path` is not null, the column for that path is prepared too.
   template <typename Read>
-  auto ReadFrom(const FilterRef& filter, Read&& read, const PayloadPath* values = nullptr) const;
+  auto ReadFrom(const FilterRef& filter, Read&& read,
+                const PayloadPath* values_path = nullptr) const;
 
   StatusOr<std::vector<ScoredRecord>> SearchIn(const ShardState& state, const SearchQuery& query,
                                                const FilterContext* filter_context,

@@ -22,7 +22,7 @@ class ShardRecoveryTest : public ShardFixture {
  protected:
   void WriteMany(int count, Random* random) {
     for (int i = 0; i < count; ++i) {
-      const auto written = Write(SomeWrite(random));
+      const auto written = Write(RandomWrite(random));
       ASSERT_TRUE(written.ok() || ReasonOf(written.status()) == Reason::kPointNotFound)
           << written.status();
     }

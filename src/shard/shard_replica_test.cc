@@ -26,7 +26,7 @@ class ShardReplicaTest : public ShardFixture {
   }
 
   // Applies the entries after `replica`'s applied index, up to `last`.
-  Status Feed(Shard* replica, uint64_t last) {
+  Status ApplyUpTo(Shard* replica, uint64_t last) {
     std::vector<consensus::CommittedEntry> entries;
     for (uint64_t index = replica->AppliedIndex().value() + 1; index <= last; ++index) {
       const LoggedEntry& entry = log_[index - 1];
@@ -35,33 +35,35 @@ class ShardReplicaTest : public ShardFixture {
     return replica->Apply(entries).status();
   }
 
-  DescriptionPtr Described() { return std::make_shared<const Description>(options_.description); }
+  DescriptionPtr SharedDescription() {
+    return std::make_shared<const Description>(options_.description);
+  }
   void Log(std::string command) { log_.push_back({{}, std::move(command)}); }
 };
 
 TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromLog) {
   Start();
-  EXPECT_FALSE(shard_->IsDescribedInLog());
+  EXPECT_FALSE(shard_->IsDescriptionInLog());
   Log("");  // a new leader's no-op entry
   Log("");
   Log(EncodeCommand(UpsertPoints{{{PointId(1), {{"small", {1, 2, 3}}}, ""}}},
-                    {.range_version = 3, .description = Described()}));
+                    {.range_version = 3, .description = SharedDescription()}));
   Log(EncodeCommand(UpsertPoints{{{PointId(2), {{"small", {1, 2, 4}}}, ""}}},
                     {.range_version = 3}));
   Replay();
-  EXPECT_TRUE(shard_->IsDescribedInLog());
+  EXPECT_TRUE(shard_->IsDescriptionInLog());
 
   std::shared_ptr<Shard> other = OpenJoining();
   EXPECT_EQ(other->description(), nullptr);
-  const auto blank = other->Get(std::vector<PointId>{PointId(1)}, {});
-  EXPECT_EQ(ReasonOf(blank.status()), Reason::kUnavailable) << blank.status();
-  ASSERT_EQ(Feed(other.get(), 2), OkStatus());
+  const auto early_read = other->Get(std::vector<PointId>{PointId(1)}, {});
+  EXPECT_EQ(ReasonOf(early_read.status()), Reason::kUnavailable) << early_read.status();
+  ASSERT_EQ(ApplyUpTo(other.get(), 2), OkStatus());
   other->RequestFlush();
-  // Restart both while the replica is blank and just after it is initialized.
+  // Restart both while the replica is uninitialized and just after it is initialized.
   for (const uint64_t last : {2, 3, 4}) {
     other.reset();
     other = OpenJoining();
-    ASSERT_EQ(Feed(other.get(), last), OkStatus());
+    ASSERT_EQ(ApplyUpTo(other.get(), last), OkStatus());
     EXPECT_EQ(other->AppliedIndex(), LogIndex(last));
   }
   EXPECT_EQ(*other->description(), options_.description);
@@ -69,12 +71,12 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromLog) {
   EXPECT_EQ(other->Stats().point_count, 2u);
 }
 
-TEST_F(ShardReplicaTest, AnEmptyShardIsDescribedWithoutAWrite) {
+TEST_F(ShardReplicaTest, DescriptionOnlyEntryInitializesReplica) {
   Start();
-  Log(EncodeDescriptionCommand(Described()));
+  Log(EncodeDescriptionCommand(SharedDescription()));
   Replay();
   const std::shared_ptr<Shard> other = OpenJoining();
-  ASSERT_EQ(Feed(other.get(), 1), OkStatus());
+  ASSERT_EQ(ApplyUpTo(other.get(), 1), OkStatus());
   EXPECT_EQ(*other->description(), options_.description);
   const auto found = other->Search({.vector_name = "small", .vector = {1, 2, 3}}, {});
   ASSERT_TRUE(found.ok()) << found.status();
@@ -86,7 +88,7 @@ TEST_F(ShardReplicaTest, LogWithoutDescriptionFallsBackToOptions) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", std::vector<float>(8, 1)}}, ""}}).ok());
   const std::shared_ptr<Shard> other = OpenJoining();
-  ASSERT_EQ(Feed(other.get(), 1), OkStatus());
+  ASSERT_EQ(ApplyUpTo(other.get(), 1), OkStatus());
   EXPECT_EQ(other->description()->version, 9u);
   EXPECT_EQ(other->Stats().point_count, 1u);
 }
@@ -102,11 +104,11 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromSnapshot) {
   EXPECT_EQ(*other->description(), options_.description);
   ExpectEqualToModel(*other);
   ASSERT_TRUE(Upsert({MakePoint(PointId(51), &random)}).ok());
-  ASSERT_EQ(Feed(other.get(), 51), OkStatus());
+  ASSERT_EQ(ApplyUpTo(other.get(), 51), OkStatus());
   ExpectEqualToModel(*other);
   other.reset();
   other = OpenJoining();
-  ASSERT_EQ(Feed(other.get(), 51), OkStatus());
+  ASSERT_EQ(ApplyUpTo(other.get(), 51), OkStatus());
   ExpectEqualToModel(*other);
 }
 
@@ -136,9 +138,9 @@ TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
     log_.push_back({{.session = 5, .sequence = id}, EncodeCommand(op, {.catalog = stamp})});
   };
   write(1, {4, false});
-  Log(EncodeFenceCommand({5, 8}, *Described()));
-  Log(EncodeFenceCommand({2, 2}, *Described()));  // an outdated fence has no effect
-  write(1, {4, false});                           // a retry gets the original result
+  Log(EncodeFenceCommand({5, 8}, *SharedDescription()));
+  Log(EncodeFenceCommand({2, 2}, *SharedDescription()));  // an outdated fence has no effect
+  write(1, {4, false});                                   // a retry gets the original result
   write(2, {4, false});
   write(3, {7, true});
   write(4, {7, false});
@@ -155,7 +157,7 @@ TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
 
 TEST_F(ShardReplicaTest, AnUnknownOperationStopsTheReplica) {
   Start();
-  Log(EncodeDescriptionCommand(Described()) + "\xf8\x07\x01");
+  Log(EncodeDescriptionCommand(SharedDescription()) + "\xf8\x07\x01");
   EXPECT_FALSE(ApplyLog(1, 1).ok());
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(0));
 }

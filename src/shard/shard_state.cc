@@ -45,7 +45,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   const TimePoint store_opened = environment.clock->Now();
   VECTRON_RETURN_IF_ERROR(
       state->OpenIndex(epochs, {&state->store->database(), environment.memory}, store_opened));
-  state->restart_reservation.Observe(state->index->MemoryBytes());
+  state->restart_reservation.SetIndexBytes(state->index->MemoryBytes());
   times.store = store_opened - times.begun;
   times.opened = environment.clock->Now();
   times.index = times.opened - store_opened;
@@ -57,7 +57,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
 bool ShardState::DoIndexWork(size_t count_max) const {
   const bool made_progress = index->DoWork(count_max);
   // Even a call that reports no progress may have freed deleted vectors or replaced codes.
-  restart_reservation.Observe(index->MemoryBytes());
+  restart_reservation.SetIndexBytes(index->MemoryBytes());
   return made_progress;
 }
 
@@ -71,11 +71,11 @@ ShardState::~ShardState() {
 }
 
 Status ShardState::VerifyStore(Mode mode) {
-  VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> mark,
+  VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> marker,
                            ReadWholeFile(CorruptionMarkerPath()));
-  if (!mark.has_value() && mode != Mode::kAdopt) return OkStatus();
+  if (!marker.has_value() && mode != Mode::kFromSnapshot) return OkStatus();
   VECTRON_RETURN_IF_ERROR(storage::VerifyFiles(store->database()));
-  if (!mark.has_value()) return OkStatus();
+  if (!marker.has_value()) return OkStatus();
   VECTRON_LOG_WARN("{}: was marked corrupt, but all of its files are intact again", path);
   return storage::RemoveTree(CorruptionMarkerPath());
 }
@@ -101,7 +101,7 @@ void ShardState::MarkCorrupt(const Status& corruption) const {
 Status ShardState::CheckServeable() const {
   VECTRON_RETURN_IF_ERROR(CorruptionStatus());
   if (serveable()) return OkStatus();
-  if (is_blank()) {
+  if (is_uninitialized()) {
     return MakeError(
         Reason::kUnavailable,
         fmt::format("this replica of shard {} has not yet received the shard from its leader",
@@ -145,15 +145,15 @@ Status ShardState::OpenIndex(ReadEpochs* epochs, const IndexResources& resources
   // For a checkpoint from early in a bulk load, rebuilding is faster than replaying the rest.
   constexpr uint64_t kRebuildGrowthFactor = 8;
   if (!loaded.has_value() ||
-      loaded->index->Observe().vector_count * kRebuildGrowthFactor < store_state.hash.point_count) {
+      loaded->index->Counts().vector_count * kRebuildGrowthFactor < store_state.hash.point_count) {
     loaded.reset();
     return BuildIndex(epochs, resources);
   }
   index = std::move(loaded->index);
   index_applied.store(loaded->applied.value());
   checkpoint_applied.store(loaded->applied.value());
-  // If the policy knows of no checkpoint, it replaces this one even if nothing changes.
-  if (!index->HasOversizedCheckpoint()) checkpoint_policy.SetCheckpoint(index->Observe(), now);
+  // Do not register an oversized checkpoint, so that it is replaced even if nothing changes.
+  if (!index->HasOversizedCheckpoint()) checkpoint_policy.SetCheckpoint(index->Counts(), now);
   return OkStatus();
 }
 

@@ -35,6 +35,9 @@ namespace vectron::shard {
 // Snapshot file that holds the index's memory size in bytes, as a decimal number.
 inline constexpr char kIndexBytesFile[] = "/INDEX_BYTES";
 
+// Marker file that is written when corruption is detected. It makes the next Open verify all files.
+inline constexpr char kCorruptionMarkerFile[] = "/DAMAGED";
+
 // The part of a shard that a snapshot restore replaces: the store, the vector index, the payload
 // indexes and their progress. Used only within src/shard.
 //
@@ -43,7 +46,7 @@ struct ShardState {
   enum class Mode {
     kCreate,
     kOpen,
-    kAdopt,  // A copy from another replica. Fully verified before use.
+    kFromSnapshot,  // A snapshot from another replica. Fully verified before use.
   };
   // Initial contents of a newly created state.
   struct InitialState {
@@ -73,9 +76,9 @@ struct ShardState {
                              index_applied.load(std::memory_order_acquire)));
   }
   LogIndex stored() const { return LogIndex(store_applied.load(std::memory_order_acquire)); }
-  bool serveable() const { return applied() >= serveable_from && !is_blank(); }
-  // A blank state has no description yet and cannot hold points.
-  bool is_blank() const { return store->description() == nullptr; }
+  bool serveable() const { return applied() >= serveable_from && !is_uninitialized(); }
+  // An uninitialized state has no description yet and cannot hold points.
+  bool is_uninitialized() const { return store->description() == nullptr; }
   // See Shard::DoIndexWork. Keeps `restart_reservation` up to date.
   bool DoIndexWork(size_t count_max) const;
   // Returns the first corruption detected, or OK. The OK case is cheap.
@@ -92,7 +95,8 @@ struct ShardState {
     MutexLock lock(hash_mutex);
     return published_hash;
   }
-  // Returns the hash as of `mark`, if that entry was applied recently and since Open.
+  // Returns the hash as of the entry at `mark` (see Shard::Verify), if it was applied recently and
+  // since Open.
   std::optional<StateHash> HashAt(LogIndex mark) const;
 
   // Timings of Open, for logging.
@@ -141,13 +145,13 @@ struct ShardState {
   std::atomic<uint64_t> relocations_begun{0};
   std::atomic<uint64_t> relocations_ended{0};
   // True if an entry applied since Open carried the description.
-  std::atomic<bool> is_described_in_log{false};
+  std::atomic<bool> is_description_in_log{false};
   // Progress of Shard::Scrub.
   std::unique_ptr<storage::FileScrub> scrub;
   mutable Mutex hash_mutex;
   StateHash published_hash ABSL_GUARDED_BY(hash_mutex);
   Garbage published_garbage ABSL_GUARDED_BY(hash_mutex);
-  std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // Only the most recent ones.
+  std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // Hashes at recent marks.
 
   // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and
   // modified under StateHolder::apply_mutex().
@@ -175,7 +179,7 @@ struct ShardState {
   Status VerifyStore(Mode mode);
   Status OpenIndex(ReadEpochs* epochs, const IndexResources& resources, TimePoint now);
   Status BuildIndex(ReadEpochs* epochs, const IndexResources& resources);
-  std::string CorruptionMarkerPath() const { return path + "/DAMAGED"; }
+  std::string CorruptionMarkerPath() const { return path + kCorruptionMarkerFile; }
 
   // Mutable because const reads may detect corruption.
   mutable std::atomic<bool> is_corrupt_{false};

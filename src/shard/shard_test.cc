@@ -330,7 +330,7 @@ TEST_F(ShardTest, PayloadLimitComesFromLogEntry) {
 }
 
 TEST_F(ShardTest, EntriesAppliedTogetherSeeEachOther) {
-  const auto outcomes = WriteTogether({
+  const auto outcomes = WriteInOneBatch({
       SetPayload{{PointId(1)}, "{\"early\":1}"},
       UpsertPoints{{{PointId(1), {Default(1)}, "{\"a\":1}"}, {PointId(2), {Default(2)}, ""}}},
       SetPayload{{PointId(1)}, "{\"b\":2}"},
@@ -409,7 +409,7 @@ TEST_F(ShardTest, PointsWithoutVectorsAreKeptAndCounted) {
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, WrongVectorsInALogEntryAreAnApplicationError) {
+TEST_F(ShardTest, InvalidVectorInLogEntryIsApplicationError) {
   const auto write_invalid = [&](std::vector<NamedVector> vectors) {
     log_.push_back({{},
                     EncodeCommand(UpsertPoints{

@@ -18,11 +18,11 @@ namespace {
 
 // Leaves room for any number of later log entries.
 constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
-// The most that any configuration of a server accepts.
+// The highest limits that a server can be configured with.
 constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
 
 bool MatchesCollection(const Description& stored, const Description& expected) {
-  return HoldsVectors(stored, expected.vectors) && stored.range == expected.range &&
+  return HasExactVectors(stored, expected.vectors) && stored.range == expected.range &&
          stored.version == expected.version;
 }
 

@@ -22,7 +22,7 @@ class SnapshotStore {
   // Whether Open needs the snapshot's file at this relative path.
   static bool NeedsFile(std::string_view path) { return path.starts_with("store/"); }
 
-  // Opens the snapshot in `dir` and checks that it is of a shard like `expected`. Modifies `dir`.
+  // Opens the snapshot in `dir` and checks that its description matches `expected`. Modifies `dir`.
   static StatusOr<std::unique_ptr<SnapshotStore>> Open(
       const std::string& dir, const Description& expected,
       std::shared_ptr<storage::SharedResources> resources);

@@ -67,13 +67,13 @@ Status StateHolder::ChangeDescription(DescriptionPtr description, const ShardOpt
   next->serveable_from = old->serveable_from;
   next->index_applied = old->index_applied.load();
   next->checkpoint_applied = old->checkpoint_applied.load();
-  next->is_described_in_log = old->is_described_in_log.load();
+  next->is_description_in_log = old->is_description_in_log.load();
   next->checkpoint_policy.Request();
   // Until the next checkpoint, a restart may need the memory of the previous indexes.
-  next->restart_reservation.Observe(old->index->MemoryBytes());
+  next->restart_reservation.SetIndexBytes(old->index->MemoryBytes());
   const Status superseded =
       MakeError(Reason::kUnavailable, "the shard's vectors changed during the operation");
-  // Swap before writing: a reader of the old state would take deleted values for corruption.
+  // Swap before writing: a reader of the old state would report the deleted values as corruption.
   Swap(next);
   if (Status written = database.Write(batch); !written.ok()) {
     next->failure = superseded;

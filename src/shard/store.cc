@@ -75,7 +75,7 @@ storage::DatabaseOptions DatabaseOptionsOf(const Store::Options& options) {
 }
 
 // Adds `dir` to the message of `status` unless it is already there.
-Status At(const std::string& dir, const Status& status) {
+Status AnnotateWithDir(const std::string& dir, const Status& status) {
   const bool mentions_dir =
       std::string_view(status.message().data(), status.message().size()).find(dir) !=
       std::string_view::npos;
@@ -94,7 +94,7 @@ StatusOr<std::unique_ptr<Store>> Store::Open(const Options& options,
   if (!database.ok()) return database.status();
   store->database_ = *std::move(database);
   const Status read = store->ReadOrWriteMeta(options);
-  if (!read.ok()) return At(options.dir, read);
+  if (!read.ok()) return AnnotateWithDir(options.dir, read);
   return store;
 }
 
@@ -194,11 +194,11 @@ StatusOr<consensus::SessionTable> Store::ReadSessions() const {
   const auto it = database_->NewIterator(kMeta, std::move(options));
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     const Status loaded = sessions.Load(it->key().substr(kSessionPrefix.size()), it->value());
-    if (!loaded.ok()) return At(database_->dir(), loaded);
+    if (!loaded.ok()) return AnnotateWithDir(database_->dir(), loaded);
   }
   VECTRON_RETURN_IF_ERROR(it->status());
   const Status finished = sessions.FinishLoad();
-  if (!finished.ok()) return At(database_->dir(), finished);
+  if (!finished.ok()) return AnnotateWithDir(database_->dir(), finished);
   return sessions;
 }
 
@@ -270,7 +270,7 @@ StatusOr<std::vector<NamedVector>> Store::ReadVectors(std::string_view key,
                                     database_->dir(), config.name));
     }
     auto vector = DecodeVector(config, {value.data(), value.size()});
-    if (!vector.ok()) return At(database_->dir(), vector.status());
+    if (!vector.ok()) return AnnotateWithDir(database_->dir(), vector.status());
     vectors.push_back(*std::move(vector));
   }
   return vectors;
@@ -279,7 +279,7 @@ StatusOr<std::vector<NamedVector>> Store::ReadVectors(std::string_view key,
 StatusOr<Record> Store::MakeRecord(PointId id, std::string_view key, std::string_view record,
                                    const Select& select, const storage::Snapshot* snapshot) const {
   const auto view = DecodeRecord(record);
-  if (!view.ok()) return At(database_->dir(), view.status());
+  if (!view.ok()) return AnnotateWithDir(database_->dir(), view.status());
   Record new_record;
   new_record.id = std::move(id);
   new_record.version = view->header.version;
@@ -306,7 +306,7 @@ StatusOr<Store::HashCheck> Store::CheckHash(const std::function<Status()>& check
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     if (hash.point_count % kRecordsPerRead == 0) VECTRON_RETURN_IF_ERROR(check_cancelled());
     const auto view = DecodeRecord(it->value());
-    if (!view.ok()) return At(database_->dir(), view.status());
+    if (!view.ok()) return AnnotateWithDir(database_->dir(), view.status());
     VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                              ReadVectors(it->key(), view->header, {}, snapshot.get()));
     RecordHeader header = view->header;

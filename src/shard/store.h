@@ -101,7 +101,7 @@ class Store {
   // snapshot. CheckHash is slow. It calls `check_cancelled` every few points and stops if that
   // returns an error.
   struct HashCheck {
-    StateHash kept;
+    StateHash stored;
     StateHash computed;
   };
   StatusOr<HashCheck> CheckHash(const std::function<Status()>& check_cancelled) const;

@@ -30,11 +30,11 @@ namespace vectron::shard {
 // copy (ADR 70).
 //
 // A write changes the store before the index, and a search may still rescore a vector after the
-// index has deleted it. The writer therefore retains each vector that it is about to replace, by
-// means of a store snapshot, until those searches have finished.
+// index has deleted it. The writer therefore retains each vector that it is about to replace, in a
+// store snapshot, until those searches have finished.
 //
-// Thread safety: Retain and Reclaim belong to the writer. Any other thread may call Read while it
-// holds a ReadEpochs::Guard.
+// Thread safety: only the writer may call Retain and Reclaim. Any other thread may call Read while
+// it holds a ReadEpochs::Guard.
 class StoredVectors final : public index::VectorSource {
  public:
   // Serves vector `number` of `database`, which must outlive this object. `keys` resolves labels.
@@ -61,7 +61,7 @@ class StoredVectors final : public index::VectorSource {
   struct Batch {
     SnapshotPtr snapshot;
     std::vector<uint64_t> fingerprints;
-    uint64_t epoch = 0;  // In which the index had deleted the vectors.
+    uint64_t epoch = 0;  // By this epoch, the index had deleted the vectors.
   };
 
   std::string KeyOf(const PointId& id) const;

@@ -22,7 +22,7 @@ class VectorChangeTest : public ShardFixture {
  protected:
   VectorChangeTest() {
     options_.description.vectors = {{.name = "a", .dimension = 2}, {.name = "b", .dimension = 2}};
-    wanted_ = options_.description.vectors;
+    desired_ = options_.description.vectors;
   }
 
   consensus::ApplyResult Append(std::string command) {
@@ -31,9 +31,9 @@ class VectorChangeTest : public ShardFixture {
     EXPECT_TRUE(results.ok()) << results.status();
     return results.ok() ? results->front() : consensus::ApplyResult(results.status());
   }
-  void Commit(uint64_t map_version) {
+  void CommitFence(uint64_t map_version) {
     EXPECT_TRUE(
-        Append(EncodeFenceCommand({map_version, map_version}, *shard_->description(), &wanted_))
+        Append(EncodeFenceCommand({map_version, map_version}, *shard_->description(), &desired_))
             .ok());
   }
   static PointId IdOf(int number) { return PointId("p" + std::to_string(number)); }
@@ -48,7 +48,7 @@ class VectorChangeTest : public ShardFixture {
     return Append(EncodeCommand(op)).ok();
   }
   // Returns the number of points that a search finds, or -1 if it fails.
-  int Found(const std::string& name) const {
+  int HitCount(const std::string& name) const {
     SearchQuery query{.vector_name = name, .vector = {0, 0}, .k = 1000};
     query.params.set_exact(true);
     const auto hits = shard_->Search(query, {});
@@ -58,25 +58,25 @@ class VectorChangeTest : public ShardFixture {
     EXPECT_TRUE(shard_->ComputeStateHash().value() == shard_->CurrentStateHash());
   }
 
-  std::vector<VectorConfig> wanted_;
+  std::vector<VectorConfig> desired_;
 };
 
-TEST_F(VectorChangeTest, RemovedValuesDoNotReturnWithTheName) {
+TEST_F(VectorChangeTest, ReaddedVectorStartsEmpty) {
   Start();
   ASSERT_TRUE(Put(0, 10, {"a", "b"}));
   ASSERT_TRUE(Put(10, 15, {"b"}));
   MakeDurable();
   // The shard sees the removal and the addition as one change.
-  wanted_[1].added_version = 7;
-  Commit(7);
-  EXPECT_EQ(Found("b"), 0);
+  desired_[1].added_version = 7;
+  CommitFence(7);
+  EXPECT_EQ(HitCount("b"), 0);
   EXPECT_EQ(shard_->garbage().vector_count, 15u);
   ASSERT_TRUE(Append(EncodeCommand(SetPayload{{IdOf(1), IdOf(11)}, R"({"x":1})"})).ok());
   ASSERT_TRUE(Put(12, 13, {"b"}));
-  Commit(8);
+  CommitFence(8);
   const auto check = [&] {
-    EXPECT_EQ(Found("a"), 10);
-    EXPECT_EQ(Found("b"), 1);
+    EXPECT_EQ(HitCount("a"), 10);
+    EXPECT_EQ(HitCount("b"), 1);
     EXPECT_EQ(shard_->Count({}).value(), 15u);
     EXPECT_EQ(shard_->Count(JsonFilter(R"({"must":{"has_vector":"b"}})")).value(), 1u);
     size_t vector_count = 0;
@@ -99,27 +99,27 @@ TEST_F(VectorChangeTest, RemovedValuesDoNotReturnWithTheName) {
   check();
 }
 
-TEST_F(VectorChangeTest, NumbersAreReusedAndOldFencesAreIgnored) {
+TEST_F(VectorChangeTest, VectorNumbersAreReusedAndOldFencesAreIgnored) {
   Start();
   for (uint64_t version = 1; version <= 2 * kVectorNamesMax; ++version) {
-    const std::string previous = wanted_[1].name;
-    wanted_[1].name = "v" + std::to_string(version);
-    wanted_[1].added_version = version;
-    Commit(version);
-    EXPECT_EQ(Found(previous), -1);
+    const std::string previous = desired_[1].name;
+    desired_[1].name = "v" + std::to_string(version);
+    desired_[1].added_version = version;
+    CommitFence(version);
+    EXPECT_EQ(HitCount(previous), -1);
     EXPECT_FALSE(Put(0, 1, {previous}));
-    EXPECT_EQ(Found(wanted_[1].name), 0);
-    ASSERT_TRUE(Put(0, 3, {wanted_[1].name}));
+    EXPECT_EQ(HitCount(desired_[1].name), 0);
+    ASSERT_TRUE(Put(0, 3, {desired_[1].name}));
   }
-  const std::string name = wanted_[1].name;
-  wanted_.pop_back();
-  Commit(3);
-  EXPECT_EQ(Found(name), 3);
-  Commit(100);
+  const std::string name = desired_[1].name;
+  desired_.pop_back();
+  CommitFence(3);
+  EXPECT_EQ(HitCount(name), 3);
+  CommitFence(100);
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
   Start();
-  EXPECT_EQ(Found(name), -1);
+  EXPECT_EQ(HitCount(name), -1);
   EXPECT_EQ(shard_->Stats().point_count, 3u);
   ExpectHashIsValid();
 }
@@ -128,19 +128,19 @@ TEST_F(VectorChangeTest, CompactsAndExportsAfterARemoval) {
   Start();
   ASSERT_TRUE(Put(0, 200, {"a", "b"}));
   LinkAll();
-  wanted_.erase(wanted_.begin());
-  Commit(1);
+  desired_.erase(desired_.begin());
+  CommitFence(1);
   std::atomic<bool> cancelled{false};
   Compaction compaction(shard_.get(), &cancelled);
   ASSERT_TRUE(compaction.Run().ok());
-  ASSERT_TRUE(compaction.Commit().ok());
+  ASSERT_TRUE(compaction.CommitFence().ok());
   EXPECT_TRUE(shard_->garbage().empty());
-  EXPECT_EQ(Found("b"), 200);
+  EXPECT_EQ(HitCount("b"), 200);
 
   const std::string dir = dir_.Join("snapshot");
   ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
   EXPECT_FALSE(SnapshotStore::Open(dir, options_.description, resources_).ok());
-  const auto store = SnapshotStore::Open(dir, {.vectors = wanted_}, resources_);
+  const auto store = SnapshotStore::Open(dir, {.vectors = desired_}, resources_);
   ASSERT_TRUE(store.ok()) << store.status();
   EXPECT_TRUE((*store)->PrepareForImport().ok());  // rejects values of a removed vector
 }
@@ -151,43 +151,43 @@ TEST_F(VectorChangeTest, ReplicaCreatedFromANewerMapFollowsTheLog) {
   Start();
   ASSERT_TRUE(Append(EncodeDescriptionCommand(original)).ok());
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
-  EXPECT_EQ(Found("b"), 3);
+  EXPECT_EQ(HitCount("b"), 3);
 }
 
 TEST_F(VectorChangeTest, ReplicaCreatedWithAnAddedVectorKeepsItsValues) {
-  wanted_[1].added_version = 7;
-  options_.description.vectors = wanted_;
+  desired_[1].added_version = 7;
+  options_.description.vectors = desired_;
   Start();
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
-  Commit(7);
-  EXPECT_EQ(Found("b"), 3);
+  CommitFence(7);
+  EXPECT_EQ(HitCount("b"), 3);
 }
 
 TEST_F(VectorChangeTest, FencesWithoutAChangeKeepTheState) {
   Start();
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
   const DescriptionPtr before = shard_->description();
-  Commit(1);
-  Commit(kRecoveryVersionGap + 1);
+  CommitFence(1);
+  CommitFence(kRecoveryVersionGap + 1);
   EXPECT_TRUE(shard_->description() == before);
 }
 
-TEST_F(VectorChangeTest, KeepsAVectorWhoseAdditionAPlacementRecoveryLost) {
+TEST_F(VectorChangeTest, KeepsAddedVectorMissingFromRecoveredCatalog) {
   Start();
-  wanted_.push_back({.name = "c", .dimension = 2, .added_version = 5});
-  Commit(5);
+  desired_.push_back({.name = "c", .dimension = 2, .added_version = 5});
+  CommitFence(5);
   ASSERT_TRUE(Put(0, 10, {"a", "c"}));
-  wanted_.pop_back();
-  EXPECT_FALSE(HoldsVectors(*shard_->description(), wanted_));
-  Commit(kRecoveryVersionGap + 4);
-  Commit(kRecoveryVersionGap + 5);
+  desired_.pop_back();
+  EXPECT_FALSE(HasExactVectors(*shard_->description(), desired_));
+  CommitFence(kRecoveryVersionGap + 4);
+  CommitFence(kRecoveryVersionGap + 5);
   LosePower();
   Start();
-  EXPECT_EQ(Found("c"), 10);
+  EXPECT_EQ(HitCount("c"), 10);
 
   const std::string dir = dir_.Join("snapshot");
   ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
-  const auto store = SnapshotStore::Open(dir, {.vectors = wanted_}, resources_);
+  const auto store = SnapshotStore::Open(dir, {.vectors = desired_}, resources_);
   ASSERT_TRUE(store.ok()) << store.status();
   const auto expect_listed = [](Point point) {
     EXPECT_EQ(point.vectors.size(), 1u);
@@ -195,27 +195,27 @@ TEST_F(VectorChangeTest, KeepsAVectorWhoseAdditionAPlacementRecoveryLost) {
   };
   EXPECT_TRUE((*store)->ForEachPoint(expect_listed).ok());
 
-  wanted_.push_back({.name = "c", .dimension = 2, .added_version = kRecoveryVersionGap + 6});
-  Commit(kRecoveryVersionGap + 6);
-  EXPECT_EQ(Found("c"), 10);
-  wanted_.pop_back();
-  Commit(kRecoveryVersionGap + 7);
-  EXPECT_EQ(Found("c"), -1);
+  desired_.push_back({.name = "c", .dimension = 2, .added_version = kRecoveryVersionGap + 6});
+  CommitFence(kRecoveryVersionGap + 6);
+  EXPECT_EQ(HitCount("c"), 10);
+  desired_.pop_back();
+  CommitFence(kRecoveryVersionGap + 7);
+  EXPECT_EQ(HitCount("c"), -1);
   ExpectHashIsValid();
 }
 
-TEST_F(VectorChangeTest, KeepsAVectorWhoseReplacementAPlacementRecoveryLost) {
+TEST_F(VectorChangeTest, KeepsReplacedVectorMissingFromRecoveredCatalog) {
   options_.description.vectors[1].dimension = 3;
   const std::vector<VectorConfig> recovered = options_.description.vectors;
   Start();
-  wanted_[1].added_version = 5;
-  Commit(5);
+  desired_[1].added_version = 5;
+  CommitFence(5);
   ASSERT_TRUE(Put(0, 10, {"b"}));
-  wanted_ = recovered;
-  Commit(kRecoveryVersionGap + 4);
-  Commit(kRecoveryVersionGap + 5);
-  EXPECT_EQ(Found("b"), 10);
-  EXPECT_FALSE(HoldsVectors(*shard_->description(), wanted_));
+  desired_ = recovered;
+  CommitFence(kRecoveryVersionGap + 4);
+  CommitFence(kRecoveryVersionGap + 5);
+  EXPECT_EQ(HitCount("b"), 10);
+  EXPECT_FALSE(HasExactVectors(*shard_->description(), desired_));
 }
 
 TEST_F(VectorChangeTest, ReadsSucceedWhileAVectorIsRemoved) {
@@ -229,8 +229,8 @@ TEST_F(VectorChangeTest, ReadsSucceedWhileAVectorIsRemoved) {
   });
   for (uint64_t version = 1; version <= 50; ++version) {
     EXPECT_TRUE(Put(0, 1, {"a", "b"}));
-    wanted_[1].added_version = version;
-    Commit(version);
+    desired_[1].added_version = version;
+    CommitFence(version);
   }
   is_done = true;
   reader.join();
@@ -239,24 +239,24 @@ TEST_F(VectorChangeTest, ReadsSucceedWhileAVectorIsRemoved) {
 TEST_F(VectorChangeTest, RebuildKeepsConcurrentWrites) {
   Start();
   ASSERT_TRUE(Put(0, 500, {"a", "b"}));
-  wanted_[0].hnsw.m = 4;
-  wanted_[0].quantization = Quantization::kNone;
-  wanted_[0].on_disk = true;
-  EXPECT_EQ(shard_->CountVectorsToRebuild(wanted_), 500u);
+  desired_[0].hnsw.m = 4;
+  desired_[0].quantization = Quantization::kNone;
+  desired_[0].on_disk = true;
+  EXPECT_EQ(shard_->CountVectorsToRebuild(desired_), 500u);
   const Deadline deadline = SystemClock().Now() + std::chrono::seconds(60);
-  for (int i = 0; shard_->CountVectorsToRebuild(wanted_) > 0; i = (i + 1) % 500) {
+  for (int i = 0; shard_->CountVectorsToRebuild(desired_) > 0; i = (i + 1) % 500) {
     ASSERT_TRUE(SystemClock().Now() < deadline);
-    shard_->SyncVectorIndexes(wanted_);
+    shard_->SyncVectorIndexes(desired_);
     ASSERT_TRUE(Append(EncodeCommand(DeletePoints{{IdOf(i)}})).ok());
-    ASSERT_EQ(Found("a"), 499);
+    ASSERT_EQ(HitCount("a"), 499);
     ASSERT_TRUE(Put(i, i + 1, {"a"}));
     shard_->DoIndexWork(16);
   }
-  EXPECT_EQ(shard_->description()->vectors, wanted_);
-  EXPECT_EQ(Found("a"), 500);
+  EXPECT_EQ(shard_->description()->vectors, desired_);
+  EXPECT_EQ(HitCount("a"), 500);
   LosePower();
   Start();
-  EXPECT_EQ(Found("a"), 500);
+  EXPECT_EQ(HitCount("a"), 500);
   ExpectHashIsValid();
 }
 

@@ -85,7 +85,7 @@ TEST_F(VectorsOnDiskTest, AreStoredOnceAndNotWrittenAtStartup) {
   Close();
   EXPECT_LT(BytesIn(options_.dir), kFloatBytes * 3 / 2);
   {
-    // Leaves room for the files that RocksDB writes when it opens.
+    // The limit still allows the files that RocksDB writes when it opens.
     const testing::ScopedFileSizeLimit limit(kFloatBytes / 16);
     Start();
     EXPECT_EQ(shard_->Stats().unindexed_vector_count, 0u);
@@ -164,7 +164,7 @@ TEST_F(VectorsOnDiskTest, CheckpointWithACopyOfTheVectorsIsLoadedAndReplaced) {
   ExpectEqualToModel();
 }
 
-TEST_F(VectorsOnDiskTest, SnapshotCarriesTheGraphButOneCopyOfTheVectors) {
+TEST_F(VectorsOnDiskTest, SnapshotContainsGraphAndOneCopyOfVectors) {
   StartFilled();
   ASSERT_TRUE(Write(Deletion(0, 100)).ok());
   const std::string snapshot = dir_.Join("snapshot");
@@ -180,11 +180,11 @@ TEST_F(VectorsOnDiskTest, SnapshotCarriesTheGraphButOneCopyOfTheVectors) {
 
 TEST_F(VectorsOnDiskTest, MoveToMemoryAndBackOnline) {
   StartFilled();
-  std::vector<VectorConfig> wanted = options_.description.vectors;
+  std::vector<VectorConfig> desired = options_.description.vectors;
   for (const bool on_disk : {false, true}) {
-    wanted[0].on_disk = on_disk;
-    for (uint64_t step = 0; shard_->CountVectorsToRebuild(wanted) > 0; ++step) {
-      shard_->SyncVectorIndexes(wanted);
+    desired[0].on_disk = on_disk;
+    for (uint64_t step = 0; shard_->CountVectorsToRebuild(desired) > 0; ++step) {
+      shard_->SyncVectorIndexes(desired);
       shard_->DoIndexWork(256);
       if (step < 20) {
         ASSERT_TRUE(Write(Points(step * 100, 5)).ok());
@@ -222,7 +222,8 @@ TEST_F(VectorsOnDiskTest, CompactionErasesAReplacedVector) {
   ExpectEqualToModel();
 }
 
-// Each point's vectors all have the same distance from the query, so any other score is a misread.
+// Each point's vectors all have the same distance from the query, so any other score means that the
+// wrong vector was read.
 TEST_F(VectorsOnDiskTest, SearchesScoreExactlyDuringOverwritesAndCompaction) {
   const auto length_of = [](uint64_t number) { return 1 + static_cast<float>(number) / kCount; };
   std::map<PointId, float> lengths;

@@ -75,7 +75,7 @@ Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult
   null_member_ = command.null_member;
   filter_version_ = command.header.filter_version;
   json_condition_ = std::move(command.json_condition);
-  // No deadline and no pool: every replica must reach the same outcome.
+  // The budget has no deadline or memory pool, because every replica must reach the same result.
   Budget budget({.work_max = command.header.work_max});
   Status status;
   {
@@ -108,14 +108,14 @@ std::vector<size_t> WriteStage::TrackPoints(std::span<const PointId> ids) {
 Status WriteStage::LoadRecordInfo(std::span<const size_t> positions) {
   std::vector<size_t> unknown;
   for (const size_t position : positions) {
-    if (!points_[position].record.is_known) unknown.push_back(position);
+    if (!points_[position].record.is_loaded) unknown.push_back(position);
   }
   return VisitRecords(unknown,
                       [](const Staged&, const std::optional<RecordView>&) { return OkStatus(); });
 }
 
 bool WriteStage::MayBeStored(const Staged& point) const {
-  if (point.record.is_known) return point.record.exists && !point.record.changed;
+  if (point.record.is_loaded) return point.record.exists && !point.record.changed;
   // Points that lost their only vector to a schema change are not counted as vectorless.
   return state_.vectorless_count > 0 || store_.schema().has_changed() || index_.Contains(point.id);
 }
@@ -149,8 +149,8 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
       if (record.has_value()) {
         VECTRON_ASSIGN_OR_RETURN(view, DecodeRecord(*record));
       }
-      if (!staged.is_known) {
-        staged.is_known = true;
+      if (!staged.is_loaded) {
+        staged.is_loaded = true;
         staged.exists = view.has_value();
         if (staged.exists) staged.header = view->header;
         if (staged.exists) staged.size_bytes = record->size();
@@ -234,11 +234,11 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
   if (!evaluation.rejection.ok()) return evaluation;
   Status over_budget;
   const auto evaluate = [&](const Staged& point,
-                            const std::optional<RecordView>& present) -> Status {
-    bool passes = present.has_value();
-    if (passes) ChargeWork(work::kRecord + present->payload.size());
+                            const std::optional<RecordView>& current) -> Status {
+    bool passes = current.has_value();
+    if (passes) ChargeWork(work::kRecord + current->payload.size());
     if (passes && !filter->empty()) {
-      FilterInput subject = SubjectOf(point.id, *present, store_.schema());
+      FilterInput subject = SubjectOf(point.id, *current, store_.schema());
       subject.id_sets = &id_sets;
       const StatusOr<bool> matched = Matches(*filter, subject);
       VECTRON_RETURN_IF_ERROR(id_sets.failure());
@@ -249,9 +249,9 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
     over_budget = CheckBudget();
     VECTRON_RETURN_IF_ERROR(over_budget);
     evaluation.passes.push_back(passes);
-    if (!present.has_value() && !evaluation.missing.has_value()) evaluation.missing = point.id;
+    if (!current.has_value() && !evaluation.missing.has_value()) evaluation.missing = point.id;
     if (passes && (counts_skipped_points_ || !IsExcluded(point.record))) {
-      evaluation.payload_bytes += present->payload.size();
+      evaluation.payload_bytes += current->payload.size();
     }
     return OkStatus();
   };
@@ -383,9 +383,9 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_p
     *result = std::move(rejection);
     return OkStatus();
   }
-  const auto write = [&](Staged& point, const std::optional<RecordView>& present) -> Status {
-    const std::string payload(present->payload);  // copied because it may point into the batch
-    RecordHeader header = LiveHeader(present->header, store_.schema());
+  const auto write = [&](Staged& point, const std::optional<RecordView>& current) -> Status {
+    const std::string payload(current->payload);  // copied because it may point into the batch
+    RecordHeader header = LiveHeader(current->header, store_.schema());
     header.version = index.value();
     alter(point, &header);
     header.vectors_hash = HashVectors(point.vectors);
@@ -468,10 +468,10 @@ Status WriteStage::ApplyOp(LogIndex index, ChangeIdSet op, Result* result) {
                           result);
 }
 
-Status WriteStage::CheckPayload(std::string_view payload, std::string_view present,
+Status WriteStage::CheckPayload(std::string_view payload, std::string_view current,
                                 size_t written_count, uint64_t written_bytes) const {
   // A payload stored under a higher limit may stay oversized, but may not grow.
-  if (payload.size() > std::max<uint64_t>(payload_bytes_max_, present.size())) {
+  if (payload.size() > std::max<uint64_t>(payload_bytes_max_, current.size())) {
     return MakeError(Reason::kLimitExceeded,
                      fmt::format("the payload would have {} bytes, the limit is {}", payload.size(),
                                  payload_bytes_max_));
@@ -498,16 +498,16 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
   uint64_t written_bytes = 0;
   uint64_t changed_count = 0;
   Status rejection;
-  const auto change = [&](Staged& point, const std::optional<RecordView>& present) -> Status {
+  const auto change = [&](Staged& point, const std::optional<RecordView>& current) -> Status {
     if (IsExcluded(point.record)) {
       before.push_back(point.record);
       return OkStatus();
     }
-    if (!present.has_value()) return rejection = PointNotFound(point.id);
-    const StatusOr<std::string> payload = new_payload(present->payload);
+    if (!current.has_value()) return rejection = PointNotFound(point.id);
+    const StatusOr<std::string> payload = new_payload(current->payload);
     const size_t written_count = counts_skipped_points_ ? before.size() : changed_count;
     rejection = payload.ok()
-                    ? CheckPayload(*payload, present->payload, written_count, written_bytes)
+                    ? CheckPayload(*payload, current->payload, written_count, written_bytes)
                     : payload.status();
     rejection.Update(CheckBudget());
     if (!rejection.ok()) {
@@ -515,8 +515,8 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
     }
     written_bytes += payload->size();
     before.push_back(point.record);
-    RecordHeader header = LiveHeader(present->header, store_.schema());
-    if (header.vector_mask != present->header.vector_mask) {
+    RecordHeader header = LiveHeader(current->header, store_.schema());
+    if (header.vector_mask != current->header.vector_mask) {
       // The record predates a schema change, and thus this stage, so its vectors are in the store.
       VECTRON_ASSIGN_OR_RETURN(const std::vector<NamedVector> vectors,
                                store_.ReadVectors(point.key, header, {}, nullptr));

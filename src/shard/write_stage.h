@@ -59,7 +59,7 @@ class WriteStage {
   const StoreState& state() const { return state_; }
   void SetApplied(LogIndex index) { state_.hash.index = index; }
   void RaiseFence(const Fence& fence) { state_.fence.RaiseTo(fence); }
-  // Records the state hash at this position in the log.
+  // Records the state hash at this position in the log, for Shard::Verify.
   void Mark(LogIndex index) {
     marks_.push_back(state_.hash);
     marks_.back().index = index;
@@ -86,7 +86,7 @@ class WriteStage {
  private:
   // A point's record after the entries staged so far.
   struct StagedRecord {
-    bool is_known = false;  // The other fields are valid.
+    bool is_loaded = false;  // The other fields are valid.
     bool exists = false;
     bool changed = false;
     RecordHeader header;    // Valid if exists.
@@ -140,9 +140,9 @@ class WriteStage {
   Status ChangePayloads(LogIndex index, std::span<const PointId> ids, const NewPayload& new_payload,
                         Result* result);
 
-  // Returns LIMIT_EXCEEDED unless `payload` may replace `present`, given that the entry has already
+  // Returns LIMIT_EXCEEDED unless `payload` may replace `current`, given that the entry has already
   // written `written_count` payloads with a total of `written_bytes`.
-  Status CheckPayload(std::string_view payload, std::string_view present, size_t written_count,
+  Status CheckPayload(std::string_view payload, std::string_view current, size_t written_count,
                       uint64_t written_bytes) const;
 
   // Returns true if the command's not_after excludes the point.

@@ -21,7 +21,7 @@ namespace {
 
 using ::testing::HasSubstr;
 
-constexpr uint64_t kNoBound = std::numeric_limits<uint64_t>::max();
+constexpr uint64_t kNoLimit = std::numeric_limits<uint64_t>::max();
 
 std::string Text(char key, size_t bytes) {
   return fmt::format(R"({{"{}":"{}"}})", key, std::string(bytes, 'x'));
@@ -125,7 +125,7 @@ TEST_F(WriteStageTest, EntryLimitsTotalSizeOfChangedPayloads) {
   EXPECT_TRUE(Apply(SetPayload{{ids[0]}, R"({"b":1})"}, 100).ok());
   // The limit applies to the resulting payloads, not the old ones. Legacy entries are unlimited.
   EXPECT_TRUE(Apply(OverwritePayload{ids, "{}"}, 300).ok());
-  EXPECT_TRUE(Apply(OverwritePayload{ids, Text('d', 1000)}, kNoBound).ok());
+  EXPECT_TRUE(Apply(OverwritePayload{ids, Text('d', 1000)}, kNoLimit).ok());
   EXPECT_TRUE(Apply(ClearPayload{ids}, 1).ok());
   ExpectEqualToModel();
 }
@@ -135,7 +135,7 @@ TEST_F(WriteStageTest, RejectedWriteRollsBackToPreviousEntryInBatch) {
   std::vector<PointId> extended_ids = ids;
   extended_ids.emplace_back(1000);
   ASSERT_TRUE(Write(Points(51, 50, Text('s', 10))).ok());
-  const auto outcomes = WriteTogether({
+  const auto outcomes = WriteInOneBatch({
       Points(1, 60, Text('a', 10)),
       SetPayload{extended_ids, R"({"b":1})"},
       SetPayload{ids, R"({"b":2})"},
@@ -165,7 +165,7 @@ FilterRef OlderThan(int version) {
 }
 
 TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
-  const auto outcomes = WriteTogether({
+  const auto outcomes = WriteInOneBatch({
       UpsertPoints{{{PointId(1), {}, Version(5)}, {PointId(2), {}, Version(3)}}},
       // 1 stays, 2 is replaced, 3 is new.
       UpsertPoints{Points(1, 3, Version(4)).points, UpdateMode::kUpsert, OlderThan(4)},
@@ -189,7 +189,7 @@ TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
   ExpectEqualToModel();
   // A malformed condition that escaped validation must not stop the replica.
   const UpsertPoints malformed{Points(1, 4, "").points, UpdateMode::kUpsert, WithField("a..b")};
-  EXPECT_EQ(ReasonOf(Apply(malformed, kNoBound)), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(Apply(malformed, kNoLimit)), Reason::kInvalidArgument);
   ExpectEqualToModel();
 }
 
@@ -207,7 +207,7 @@ TEST_F(WriteStageTest, VectorUpdateKeepsOtherVectors) {
   const auto big = [](float x) { return NamedVector{"", std::vector<float>(8, x)}; };
   const auto small = [](float x) { return NamedVector{"small", {x, 1, 0}}; };
   const std::vector<PointId> ids = Ids(3);
-  const auto outcomes = WriteTogether({
+  const auto outcomes = WriteInOneBatch({
       UpsertPoints{
           {{ids[0], {big(1)}, Version(1)}, {ids[1], {}, Version(2)}, {ids[2], {big(3)}, ""}}},
       // If a vector is given twice, the last value wins.
@@ -253,8 +253,8 @@ TEST_F(WriteStageTest, VectorUpdateLimitsRewrittenPayloadBytes) {
     const auto applied = ApplyLog(last().value(), last().value());
     return applied.ok() ? applied->front().status() : applied.status();
   };
-  EXPECT_EQ(ReasonOf(apply_old(update_all, kNoBound)), Reason::kLimitExceeded);
-  EXPECT_EQ(ReasonOf(apply_old(delete_all, kNoBound)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(apply_old(update_all, kNoLimit)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(apply_old(delete_all, kNoLimit)), Reason::kLimitExceeded);
   EXPECT_EQ(apply_old(update_few, 16 << 20), OkStatus());
 }
 
@@ -311,7 +311,7 @@ TEST_F(WriteStageTest, LargePayloadChangeKeepsOneCopyInMemory) {
   ASSERT_TRUE(Write(Points(1, 128, "")).ok());
   MakeDurable();
   // The batch is briefly duplicated when it grows and when it is written.
-  EXPECT_LT(PeakBytes(OverwritePayload{Ids(128), Text('a', 1'000'000)}, kNoBound), 310u << 20);
+  EXPECT_LT(PeakBytes(OverwritePayload{Ids(128), Text('a', 1'000'000)}, kNoLimit), 310u << 20);
 }
 
 #endif

@@ -153,7 +153,7 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
     VECTRON_ASSIGN_OR_RETURN(const shard::Description expected,
                              shard::DecodeDescription(request.data));
     const shard::DescriptionPtr description = hosted->shard->description();
-    if (description == nullptr || !shard::HoldsVectors(*description, expected.vectors)) {
+    if (description == nullptr || !shard::HasExactVectors(*description, expected.vectors)) {
       return MakeError(Reason::kUnavailable,
                        "the shard's vectors differ from those of its collection");
     }

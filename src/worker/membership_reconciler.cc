@@ -41,7 +41,7 @@ void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
   const Deadline deadline = now + options_.step_timeout;
   // A joining replica must be able to read the shard's description from the log.
   const shard::DescriptionPtr description = hosted->shard->description();
-  if (description != nullptr && !hosted->shard->IsDescribedInLog()) {
+  if (description != nullptr && !hosted->shard->IsDescriptionInLog()) {
     consensus::Proposal proposal;
     proposal.command = shard::EncodeDescriptionCommand(description);
     proposal.space_use = DiskSpaceUse::kEssential;

@@ -320,7 +320,7 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
       .work_max = limits_.write_work_max,
       .range_version = call->request.route.version,
       .not_after = call->request.not_after,
-      .description = shard.IsDescribedInLog() ? nullptr : shard.description(),
+      .description = shard.IsDescriptionInLog() ? nullptr : shard.description(),
       .catalog = call->request.route.catalog,
       .filter_version = has_filter_v4 ? FilterVersion::kV4 : FilterVersion::kV3};
   consensus::Proposal proposal{call->request.session,

@@ -127,8 +127,8 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
   }
 
   std::string MakeCommand(uint64_t /*number*/, LogIndex seen, Random* random) override {
-    std::string command = SomeCommand(seen, random);
-    while (!commands_.insert(command).second) command = SomeCommand(seen, random);
+    std::string command = RandomCommand(seen, random);
+    while (!commands_.insert(command).second) command = RandomCommand(seen, random);
     return command;
   }
 
@@ -165,8 +165,8 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
   }
 
  private:
-  std::string SomeCommand(LogIndex seen, Random* random) const {
-    const WriteOp op = SomeWrite(random);
+  std::string RandomCommand(LogIndex seen, Random* random) const {
+    const WriteOp op = RandomWrite(random);
     CommandHeader header;
     if (random->Below(3) == 0) header.range_version = 2 + random->Below(3);
     if (random->Below(2) == 0) header.description = description_;

@@ -32,8 +32,8 @@ struct HostedShard {
     const uint64_t applied = shard->fence().version();
     const auto description = shard->description();
     return description != nullptr && applied != info.fence.version() &&
-           WithVectors(*description, collection->vectors, applied, info.fence.version(),
-                       UINT64_MAX) != *description;
+           WithDesiredVectors(*description, collection->vectors, applied, info.fence.version(),
+                              UINT64_MAX) != *description;
   }
 };
 using HostedShardPtr = std::shared_ptr<const HostedShard>;

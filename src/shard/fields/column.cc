@@ -141,8 +141,8 @@ Column::VersionSet Column::Find(const FieldCondition& condition, const VersionSe
   for (const ValuePredicate& test : condition.predicates) {
     std::visit([&](const auto& one) { FindBy(one, &found); }, test);
   }
-  if (!found.listed.empty() && ChargeWork(found.listed.size() * work::kStep))
-    found.numbers |= MakeVersionSet(std::move(found.listed));
+  if (!found.unsorted.empty() && ChargeWork(found.unsorted.size() * work::kStep))
+    found.numbers |= MakeVersionSet(std::move(found.unsorted));
   return std::move(found.numbers);
 }
 
@@ -173,13 +173,13 @@ void Column::FindExcept(const MatchValues& match, Found* found) const {
     if (!match.HasString(text)) found->numbers |= versions;
   }
   const auto take_unlisted = [&](auto value, uint32_t number) {
-    if (!match.HasInteger(static_cast<ExactNumber>(value))) found->listed.push_back(number);
+    if (!match.HasInteger(static_cast<ExactNumber>(value))) found->unsorted.push_back(number);
     return ChargeWork(work::kLookup);
   };
   integers_.Ascend(INT64_MIN, take_unlisted);
   large_integers_.Ascend(0, take_unlisted);
   doubles_.Ascend(-HUGE_VAL, [&](double value, uint32_t number) {
-    if (!IsIntegral(value)) found->listed.push_back(number);
+    if (!IsIntegral(value)) found->unsorted.push_back(number);
     return ChargeWork(work::kLookup);
   });
   found->numbers |= booleans_[0] | booleans_[1] | other_values_;
@@ -198,7 +198,7 @@ Column::VersionSet Column::WithStrings(const ::Roaring& strings) const {
 void Column::FindBy(const MatchText& match, Found* found) const {
   const auto verify = [&](const String& string) {
     if (!HasSequence(match, string.first)) return;
-    found->listed.insert(found->listed.end(), string.second.begin(), string.second.end());
+    found->unsorted.insert(found->unsorted.end(), string.second.begin(), string.second.end());
   };
   if (!match.uses_tokens()) {
     for (const String& string : strings_) {

@@ -51,7 +51,7 @@ class Column {
   const TextPostings* PostingsFor(const MatchText& match) const;
 
   const Strings& strings() const { return strings_; }
-  // Maps a canonical UUID to the versions that spell it differently.
+  // Maps a canonical UUID to the versions that store it in a non-canonical form.
   const StringMap<VersionSet>& uuid_variants() const { return uuid_variants_; }
   const OrderedValues<int64_t>& integers() const { return integers_; }
   const OrderedValues<uint64_t>& large_integers() const { return large_integers_; }
@@ -81,7 +81,7 @@ class Column {
   // Accumulates matches, in whichever form is cheaper for the predicate.
   struct Found {
     VersionSet numbers;
-    std::vector<uint32_t> listed;  // Unordered.
+    std::vector<uint32_t> unsorted;
   };
   void FindBy(const MatchValues& match, Found* found) const;
   void FindExcept(const MatchValues& match, Found* found) const;

@@ -85,9 +85,9 @@ Status FacetCounter::Count(const Column& column, const Column::VersionSet& selec
   VECTRON_RETURN_IF_ERROR(CountStrings(column, selected));
   VECTRON_RETURN_IF_ERROR(CountIntegers(column.integers(), selected));
   VECTRON_RETURN_IF_ERROR(CountIntegers(column.large_integers(), selected));
-  for (const bool truth : {false, true}) {
-    const Column::VersionSet& versions = column.boolean_versions(truth);
-    VECTRON_RETURN_IF_ERROR(Add(truth, versions.and_cardinality(selected)));
+  for (const bool value : {false, true}) {
+    const Column::VersionSet& versions = column.boolean_versions(value);
+    VECTRON_RETURN_IF_ERROR(Add(value, versions.and_cardinality(selected)));
   }
   return OkStatus();
 }

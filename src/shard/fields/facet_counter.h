@@ -44,8 +44,8 @@ class FacetCounter {
   const bool merges_uuids_;
   const size_t bytes_max_;
   size_t bytes_ = 0;
-  std::vector<ValueCount>
-      top_counts_;  // With a limit, a heap with the least frequent value on top.
+  // With a limit, a heap with the least frequent value on top.
+  std::vector<ValueCount> top_counts_;
 };
 
 }  // namespace vectron::shard

@@ -28,7 +28,7 @@ class FieldValuesTest : public ShardFixture {
     point.payload = std::move(payload);
     return point;
   }
-  std::string SomeValue() {
+  std::string RandomValue() {
     switch (random_.Below(8)) {
       case 0:
       case 1:
@@ -45,9 +45,9 @@ class FieldValuesTest : public ShardFixture {
         return fmt::format(R"("{}")", std::string(1, static_cast<char>('a' + random_.Below(4))));
     }
   }
-  void WriteSome() {
+  void WriteRandomPoint() {
     const uint64_t id = random_.Below(80);
-    const auto x = SomeValue();
+    const auto x = RandomValue();
     ASSERT_TRUE(
         Upsert({WithPayload(id, fmt::format(R"({{"x":{},"y":{}}})", x, random_.Below(3)))}).ok());
     if (random_.Below(5) == 0) {
@@ -93,8 +93,8 @@ class FieldValuesTest : public ShardFixture {
     return counts;
   }
 
-  using Placed = std::vector<std::pair<double, PointId>>;
-  Placed OrderByPayloads(const std::string& filter, const OrderBy& order) const {
+  using OrderedIds = std::vector<std::pair<double, PointId>>;
+  OrderedIds OrderByPayloads(const std::string& filter, const OrderBy& order) const {
     std::set<std::pair<double, PointId>> found;
     const double sign = order.is_descending ? -1 : 1;
     ForEachValue(filter, [&](const PointId& id, PayloadValue value) {
@@ -113,9 +113,9 @@ class FieldValuesTest : public ShardFixture {
       }
       found.emplace(sign * number, id);
     });
-    Placed placed(found.begin(), found.end());
-    for (auto& [value, id] : placed) value *= sign;
-    return placed;
+    OrderedIds ordered(found.begin(), found.end());
+    for (auto& [value, id] : ordered) value *= sign;
+    return ordered;
   }
 
   Random random_{1};
@@ -123,7 +123,7 @@ class FieldValuesTest : public ShardFixture {
 
 TEST_F(FieldValuesTest, FacetCountsMatchPayloadsUnderWrites) {
   for (int round = 0; round < 200; ++round) {
-    WriteSome();
+    WriteRandomPoint();
     // The last filter is selective enough that the payloads are read instead of the column.
     for (const std::string filter :
          {R"()", R"({"must":[{"key":"y","match":{"value":1}}]})", R"({"must":[{"has_id":[7]}]})"}) {
@@ -155,20 +155,20 @@ TEST_F(FieldValuesTest, TooManyValuesAreAnError) {
 
 TEST_F(FieldValuesTest, OrderedScrollMatchesPayloadsUnderWrites) {
   for (int round = 0; round < 300; ++round) {
-    WriteSome();
+    WriteRandomPoint();
     OrderBy order{.path = *PayloadPath::Parse("x"), .is_descending = random_.Below(2) == 0};
     if (random_.Below(2) == 0) order.start_from = static_cast<int64_t>(random_.Below(9));
     if (random_.Below(4) == 0) order.start_from = static_cast<double>(random_.Below(17)) / 2;
     const std::string filter =
         random_.Below(2) == 0 ? "" : R"({"must":[{"key":"y","match":{"value":1}}]})";
-    Placed expected = OrderByPayloads(filter, order);
+    OrderedIds expected = OrderByPayloads(filter, order);
     const uint32_t limit = 1 + static_cast<uint32_t>(random_.Below(100));
     expected.resize(std::min<size_t>(expected.size(), limit));
     const auto page =
         shard_->Scroll({.limit = limit, .filter = JsonFilter(filter), .order_by = order}, kAll);
     ASSERT_TRUE(page.ok()) << page.status();
     EXPECT_FALSE(page->next.has_value());
-    Placed found;
+    OrderedIds found;
     for (const Record& record : page->records) {
       found.emplace_back(std::visit([](auto v) { return double(v); }, *record.order_value),
                          record.id);

@@ -217,8 +217,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   StringSet declared_;
   StringMap<TimePoint> oversized_;  // Path -> earliest time to retry building its column.
   mutable std::atomic<uint64_t> scanned_count_{0};
-  std::vector<VersionSet>
-      versions_with_vector_;  // Per vector number, the versions that have that vector.
+  // Per vector number, the versions that have that vector.
+  std::vector<VersionSet> versions_with_vector_;
   IdTable latest_;  // Id -> latest version, stored as the slot. Deletes have versions too.
   // Indexed by version number, from 1: the point's id and its previous version (0 if none).
   std::deque<PointId> ids_{PointId()};

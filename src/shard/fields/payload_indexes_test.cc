@@ -21,7 +21,7 @@ class FilteredShardTest : public ShardFixture {
  protected:
   FilteredShardTest() { Start(); }
 
-  std::string SomeValue() {
+  std::string RandomValue() {
     switch (random_.Below(8)) {
       case 0:
         return fmt::format("{}", random_.Below(5));
@@ -46,7 +46,7 @@ class FilteredShardTest : public ShardFixture {
     return fmt::format(R"({{"lat":{},"lon":{}}})", kLats[random_.Below(std::size(kLats))],
                        kLons[random_.Below(std::size(kLons))]);
   }
-  std::string SomeArea() {
+  std::string RandomArea() {
     constexpr double kLats[] = {-89.8, 0, 52, 89.9};
     constexpr double kLons[] = {-179.95, -60, 1, 180};
     const double lat = kLats[random_.Below(std::size(kLats))];
@@ -66,15 +66,15 @@ class FilteredShardTest : public ShardFixture {
             lat, lon);
     }
   }
-  std::string SomePayload() {
+  std::string RandomPayload() {
     std::string out = "{";
     for (const char* key : {"x", "y", "z"}) {
       if (random_.Below(4) == 0) continue;
-      out += fmt::format(R"({}"{}":{})", out == "{" ? "" : ",", key, SomeValue());
+      out += fmt::format(R"({}"{}":{})", out == "{" ? "" : ",", key, RandomValue());
     }
     if (out != "{") {
-      out += fmt::format(R"(,"n":[{{"x":{},"y":{}}},{{"x":{}}},{}])", SomeValue(), SomeValue(),
-                         SomeValue(), SomeValue());
+      out += fmt::format(R"(,"n":[{{"x":{},"y":{}}},{{"x":{}}},{}])", RandomValue(), RandomValue(),
+                         RandomValue(), RandomValue());
     }
     return out + "}";
   }
@@ -97,11 +97,11 @@ class FilteredShardTest : public ShardFixture {
                                            R"("values_count":{"gte":2})",
                                            R"("values_count":{"lt":2})",
                                            R"("values_count":{"gt":0,"lte":1})"};
-    if (random_.Below(8) == 0) return SomeArea();
+    if (random_.Below(8) == 0) return RandomArea();
     return kPredicates[random_.Below(std::size(kPredicates))];
   }
-  std::string SomeCondition(int depth) {
-    if (depth > 0 && random_.Below(3) == 0) return SomeFilter(depth - 1);
+  std::string RandomCondition(int depth) {
+    if (depth > 0 && random_.Below(3) == 0) return RandomFilter(depth - 1);
     if (random_.Below(10) == 0) return fmt::format(R"({{"has_id":[{}]}})", random_.Below(60));
     if (random_.Below(10) == 0) {
       return fmt::format(R"({{"slice":{{"total":3,"index":{}}}}})", random_.Below(3));
@@ -118,22 +118,22 @@ class FilteredShardTest : public ShardFixture {
     const char* keys[] = {"x", "y", "z"};
     return fmt::format(R"({{"key":"{}",{}}})", keys[random_.Below(3)], RandomPredicate());
   }
-  std::string SomeFilter(int depth) {
+  std::string RandomFilter(int depth) {
     std::string out;
     for (const char* clause : {"must", "must_not", "should"}) {
       if (random_.Below(2) == 0) continue;
-      out += fmt::format(R"({}"{}":[{},{}])", out.empty() ? "" : ",", clause, SomeCondition(depth),
-                         SomeCondition(depth));
+      out += fmt::format(R"({}"{}":[{},{}])", out.empty() ? "" : ",", clause,
+                         RandomCondition(depth), RandomCondition(depth));
     }
     if (random_.Below(4) == 0) {
       out += fmt::format(R"({}"min_should":{{"conditions":[{},{},{}],"min_count":2}})",
-                         out.empty() ? "" : ",", SomeCondition(depth), SomeCondition(depth),
-                         SomeCondition(depth));
+                         out.empty() ? "" : ",", RandomCondition(depth), RandomCondition(depth),
+                         RandomCondition(depth));
     }
     return "{" + out + "}";
   }
 
-  std::set<PointId> ByPayloads(const FilterRef& filter) const {
+  std::set<PointId> IdsFromModel(const FilterRef& filter) const {
     const Filter parsed = *CompileFilter(filter);
     std::set<PointId> ids;
     for (const auto& [id, stored] : model_.points()) {
@@ -145,7 +145,7 @@ class FilteredShardTest : public ShardFixture {
     }
     return ids;
   }
-  std::set<PointId> ByScrolling(const FilterRef& filter) const {
+  std::set<PointId> IdsFromScroll(const FilterRef& filter) const {
     std::set<PointId> ids;
     ScrollQuery query{.limit = 7, .filter = filter};
     for (;;) {
@@ -157,7 +157,7 @@ class FilteredShardTest : public ShardFixture {
       query.from = page->next;
     }
   }
-  std::set<PointId> BySearching(const FilterRef& filter) const {
+  std::set<PointId> IdsFromSearch(const FilterRef& filter) const {
     SearchQuery query{.k = 1'000, .filter = filter};
     query.params.set_exact(true);
     query.vector.assign(options_.description.vectors[0].dimension, 0.25f);
@@ -174,10 +174,10 @@ class FilteredShardTest : public ShardFixture {
 TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
   for (int round = 0; round < 150; ++round) {
     Point point = MakePoint(PointId(random_.Below(60)), &random_);
-    point.payload = SomePayload();
+    point.payload = RandomPayload();
     ASSERT_TRUE(Upsert({point}).ok());
     if (random_.Below(4) == 0) {
-      ASSERT_TRUE(Write(OverwritePayload{{point.id}, SomePayload()}).ok());
+      ASSERT_TRUE(Write(OverwritePayload{{point.id}, RandomPayload()}).ok());
     }
     if (random_.Below(5) == 0) {
       ASSERT_TRUE(Write(DeletePoints{{PointId(random_.Below(60))}}).ok());
@@ -187,7 +187,7 @@ TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
       Kill();
       Start();
     }
-    const std::string json = SomeFilter(2);
+    const std::string json = RandomFilter(2);
     FilterRef filter = JsonFilter(json);
     // Give two fields a text index. The analyzer options of the second vary between rounds.
     PayloadIndex text{.type = PayloadType::kText, .text = {.phrase_matching = true}};
@@ -195,8 +195,8 @@ TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
     text.text.max_token_len = 1 + random_.Below(6);
     schema["y"] = text;
     AddIndexOptions(schema, &filter);
-    const std::set<PointId> expected = ByPayloads(filter);
-    ASSERT_EQ(ByScrolling(filter), expected) << json;
+    const std::set<PointId> expected = IdsFromModel(filter);
+    ASSERT_EQ(IdsFromScroll(filter), expected) << json;
     ASSERT_EQ(*shard_->Count(filter), expected.size()) << json;
     std::set<PointId> with_vector = expected;
     std::erase_if(with_vector, [this](const PointId& id) {
@@ -204,7 +204,7 @@ TEST_F(FilteredShardTest, IndexedFiltersMatchDirectEvaluationUnderWrites) {
       return std::none_of(vectors.begin(), vectors.end(),
                           [](const NamedVector& vector) { return vector.name.empty(); });
     });
-    ASSERT_EQ(BySearching(filter), with_vector) << json;
+    ASSERT_EQ(IdsFromSearch(filter), with_vector) << json;
   }
 }
 
@@ -271,7 +271,7 @@ TEST_F(FilteredShardTest, ColumnsAreBuiltDuringConcurrentWrites) {
   for (int field = 0; field < 20; ++field) {
     const FilterRef filter =
         JsonFilter(fmt::format(R"({{"must":{{"key":"f{}","match":{{"value":1}}}}}})", field));
-    ASSERT_EQ(*shard_->Count(filter), ByPayloads(filter).size()) << field;
+    ASSERT_EQ(*shard_->Count(filter), IdsFromModel(filter).size()) << field;
   }
 }
 
@@ -311,8 +311,8 @@ TEST_F(FilteredShardTest, ACancelledReadLeavesNoPartialColumn) {
 TEST_F(FilteredShardTest, InvalidOrExpiredFilteredReadIsRejected) {
   EXPECT_EQ(ReasonOf(shard_->Count(WithField("a..b")).status()), Reason::kInvalidArgument);
   const FilterRef filter = JsonFilter(R"({"must":[{"key":"a","is_null":true}]})");
-  Budget passed({.clock = &SystemClock(), .deadline = SystemClock().Now()});
-  const BudgetScope scope(&passed);
+  Budget expired({.clock = &SystemClock(), .deadline = SystemClock().Now()});
+  const BudgetScope scope(&expired);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random_)}).ok());
   EXPECT_EQ(ReasonOf(shard_->Count(filter).status()), Reason::kDeadlineExceeded);
 }

@@ -7,15 +7,15 @@ namespace vectron::shard {
 
 ::Roaring MakeVersionSet(std::vector<uint32_t> numbers) {
   // Larger inputs are sorted with a bitset.
-  constexpr size_t kFewMax = 1'024;
-  if (numbers.size() <= kFewMax) {
+  constexpr size_t kSortCountMax = 1'024;
+  if (numbers.size() <= kSortCountMax) {
     std::sort(numbers.begin(), numbers.end());
   } else {
-    std::vector<uint64_t> marks(*std::max_element(numbers.begin(), numbers.end()) / 64 + 1);
-    for (const uint32_t number : numbers) marks[number / 64] |= uint64_t{1} << (number % 64);
+    std::vector<uint64_t> bits(*std::max_element(numbers.begin(), numbers.end()) / 64 + 1);
+    for (const uint32_t number : numbers) bits[number / 64] |= uint64_t{1} << (number % 64);
     numbers.clear();
-    for (size_t i = 0; i < marks.size(); ++i) {
-      for (uint64_t left = marks[i]; left != 0; left &= left - 1) {
+    for (size_t i = 0; i < bits.size(); ++i) {
+      for (uint64_t left = bits[i]; left != 0; left &= left - 1) {
         numbers.push_back(static_cast<uint32_t>(64 * i) +
                           static_cast<uint32_t>(std::countr_zero(left)));
       }

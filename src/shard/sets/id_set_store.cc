@@ -182,7 +182,7 @@ class Stage {
                             Status* rejection) {
     VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> source, reader_.Find(change.source));
     if (!source.has_value()) {
-      // The request may be a retry for another shard that this shard has already applied.
+      // This shard may have applied the rename already, if it is retried for another shard.
       const bool is_done = before.has_value() && before->renamed_from == change.source;
       if (!is_done) *rejection = IdSetNotFound(change.source);
       return 0;

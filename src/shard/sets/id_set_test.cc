@@ -38,7 +38,7 @@ class IdSetTest : public ShardFixture {
   }
 
   // Checks filters on membership and non-membership in each set against the model.
-  void ExpectFiltersAsInModel() {
+  void ExpectFiltersMatchModel() {
     for (const auto& [name, ids] : model_.id_sets()) {
       uint64_t count = 0;
       for (const auto& [id, stored] : model_.points()) count += ids.contains(id) ? 1 : 0;
@@ -77,14 +77,14 @@ TEST_F(IdSetTest, FilterReflectsSetAndPointChanges) {
   for (const ScoredRecord& hit : *hits) {
     EXPECT_EQ(hit.record.id, PointId(1));
   }
-  ExpectFiltersAsInModel();
+  ExpectFiltersMatchModel();
   ExpectEqualToModel();
 }
 
 TEST_F(IdSetTest, MissingSetIsAnError) {
   PutPoints(1, 5);
   for (const char* clause : {"must", "must_not", "should"}) {
-    const FilterRef filter = InSet(clause, "nobody");
+    const FilterRef filter = InSet(clause, "missing");
     const SearchQuery query{.vector = std::vector<float>(8, 1), .filter = filter};
     EXPECT_TRUE(IsIdSetNotFound(shard_->Search(query, {}).status())) << clause;
     EXPECT_TRUE(IsIdSetNotFound(shard_->Count(filter).status())) << clause;
@@ -93,15 +93,15 @@ TEST_F(IdSetTest, MissingSetIsAnError) {
         shard_->Aggregate({FieldAggregation{*PayloadPath::Parse("n")}, filter});
     EXPECT_TRUE(IsIdSetNotFound(aggregation.status())) << clause;
     const auto written = Write(UpsertPoints{
-        {MakePoint(PointId(1), &random_)}, UpdateMode::kUpsert, InSet(clause, "nobody")});
+        {MakePoint(PointId(1), &random_)}, UpdateMode::kUpsert, InSet(clause, "missing")});
     EXPECT_TRUE(IsIdSetNotFound(written.status())) << clause;
   }
-  EXPECT_TRUE(IsIdSetNotFound(Change("nobody", Kind::kAdd, Numbers(1, 2)).status()));
-  EXPECT_TRUE(IsIdSetNotFound(Change("nobody", Kind::kRemove).status()));
-  EXPECT_TRUE(IsIdSetNotFound(Change("a", Kind::kRename, {}, "nobody").status()));
-  EXPECT_EQ(*Change("nobody", Kind::kDelete), 0u);
-  EXPECT_TRUE(IsIdSetNotFound(shard_->Scroll({.id_set = "nobody"}, {}).status()));
-  EXPECT_TRUE(IsIdSetNotFound(shard_->Aggregate({IdSetAggregation{"nobody"}}).status()));
+  EXPECT_TRUE(IsIdSetNotFound(Change("missing", Kind::kAdd, Numbers(1, 2)).status()));
+  EXPECT_TRUE(IsIdSetNotFound(Change("missing", Kind::kRemove).status()));
+  EXPECT_TRUE(IsIdSetNotFound(Change("a", Kind::kRename, {}, "missing").status()));
+  EXPECT_EQ(*Change("missing", Kind::kDelete), 0u);
+  EXPECT_TRUE(IsIdSetNotFound(shard_->Scroll({.id_set = "missing"}, {}).status()));
+  EXPECT_TRUE(IsIdSetNotFound(shard_->Aggregate({IdSetAggregation{"missing"}}).status()));
 }
 
 TEST_F(IdSetTest, RenameReplacesSetAtomicallyAndIsIdempotent) {
@@ -125,8 +125,8 @@ TEST_F(IdSetTest, ConditionalWritesSeeSetChangesInLogOrder) {
         {{PointId(id), {}, R"({"new":1})"}}, UpdateMode::kUpsert, InSet("must", "team")};
   };
   const auto outcomes =
-      WriteTogether({ChangeIdSet{"team", Kind::kReplace, Numbers(1, 1)}, replace(1), replace(2),
-                     ChangeIdSet{"team", Kind::kReplace, Numbers(2, 2)}, replace(1), replace(2)});
+      WriteInOneBatch({ChangeIdSet{"team", Kind::kReplace, Numbers(1, 1)}, replace(1), replace(2),
+                       ChangeIdSet{"team", Kind::kReplace, Numbers(2, 2)}, replace(1), replace(2)});
   ASSERT_EQ(outcomes.size(), 6u);
   EXPECT_EQ(*outcomes[1], 1u);
   EXPECT_EQ(*outcomes[2], 0u);
@@ -143,7 +143,7 @@ TEST_F(IdSetTest, SetsSurviveCrashesAndAreInSnapshots) {
   Kill();
   Start();
   ExpectEqualToModel();
-  ExpectFiltersAsInModel();
+  ExpectFiltersMatchModel();
 
   const std::string dir = dir_.Join("snapshot");
   ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
@@ -183,15 +183,15 @@ TEST_F(IdSetTest, RandomWritesMatchModel) {
       }
     }
     if (ops.empty()) continue;
-    WriteTogether(ops);
-    if (random_.Below(3) == 0) ExpectFiltersAsInModel();
+    WriteInOneBatch(ops);
+    if (random_.Below(3) == 0) ExpectFiltersMatchModel();
     if (random_.Below(40) == 0) {
       Kill();
       Start();
     }
     if (HasFailure()) return;
   }
-  ExpectFiltersAsInModel();
+  ExpectFiltersMatchModel();
   ExpectEqualToModel();
 }
 

@@ -19,7 +19,7 @@ StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
   const auto found = cached_.find(name);
   if (found != cached_.end() && found->second.set == set) {
     CachedSet& cached = found->second;
-    cached.used = ++use_count_;
+    cached.last_used = ++use_count_;
     VECTRON_RETURN_IF_ERROR(CatchUp(reader, columns, &cached));
     cached.is_shared = true;
     return std::shared_ptr<const VersionSet>(cached.versions);
@@ -27,10 +27,10 @@ StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
   CachedSet cached;
   cached.set = std::move(set);
   cached.is_shared = true;
-  cached.used = ++use_count_;
+  cached.last_used = ++use_count_;
   VECTRON_RETURN_IF_ERROR(Fill(reader, columns, &cached));
   std::shared_ptr<const VersionSet> versions = cached.versions;
-  if (found == cached_.end() && cached_.size() == kSetsMax) DropOldest();
+  if (found == cached_.end() && cached_.size() == kSetsMax) EvictLeastRecentlyUsed();
   cached_[name] = std::move(cached);
   return versions;
 }
@@ -106,10 +106,10 @@ IdSetVersions::VersionSet& IdSetVersions::MutableVersions(CachedSet* cached) {
   return *cached->versions;
 }
 
-void IdSetVersions::DropOldest() {
-  const auto oldest =
-      std::min_element(cached_.begin(), cached_.end(),
-                       [](const auto& a, const auto& b) { return a.second.used < b.second.used; });
+void IdSetVersions::EvictLeastRecentlyUsed() {
+  const auto oldest = std::min_element(
+      cached_.begin(), cached_.end(),
+      [](const auto& a, const auto& b) { return a.second.last_used < b.second.last_used; });
   cached_.erase(oldest);
 }
 

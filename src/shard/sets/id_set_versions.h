@@ -41,7 +41,7 @@ class IdSetVersions {
     bool may_grow = false;
     std::shared_ptr<VersionSet> versions;
     bool is_shared = false;  // A reader may hold `versions`.
-    uint64_t used = 0;
+    uint64_t last_used = 0;  // Value of use_count_, for LRU eviction.
   };
 
   static Status Fill(const IdSetReader& reader, const PayloadIndexes& columns, CachedSet* cached);
@@ -51,7 +51,7 @@ class IdSetVersions {
                         CachedSet* cached);
   // Returns the bitmap for modification, copying it first if a reader may hold it.
   static VersionSet& MutableVersions(CachedSet* cached);
-  void DropOldest();
+  void EvictLeastRecentlyUsed();
 
   StringMap<CachedSet> cached_;
   uint64_t use_count_ = 0;

@@ -175,18 +175,18 @@ float SquaredL2(const std::vector<float>& a, const std::vector<float>& b) {
   return sum;
 }
 
-PointId SomeId(Random* random) {
+PointId RandomPointId(Random* random) {
   const uint64_t number = random->Below(60);
   return number < 40 ? PointId(number) : PointId("id-" + std::to_string(number));
 }
 
-std::vector<PointId> SomeIds(Random* random) {
+std::vector<PointId> RandomPointIds(Random* random) {
   std::vector<PointId> ids;
-  for (uint64_t i = 0; i <= random->Below(5); ++i) ids.push_back(SomeId(random));
+  for (uint64_t i = 0; i <= random->Below(5); ++i) ids.push_back(RandomPointId(random));
   return ids;
 }
 
-FilterRef SomeCondition(Random* random) {
+FilterRef RandomCondition(Random* random) {
   return random->Below(2) == 0 ? FilterRef()
                                : JsonFilter(R"({"must":{"key":"n","range":{"lt":500}}})");
 }
@@ -273,7 +273,7 @@ StatusOr<uint64_t> ShardFixture::Write(const WriteOp& op, const WriteSession& se
   return DecodeOutcome(*applied->front());
 }
 
-std::vector<StatusOr<uint64_t>> ShardFixture::WriteTogether(const std::vector<WriteOp>& ops) {
+std::vector<StatusOr<uint64_t>> ShardFixture::WriteInOneBatch(const std::vector<WriteOp>& ops) {
   const uint64_t first = last().value() + 1;
   for (const WriteOp& op : ops) {
     log_.push_back({{}, EncodeCommand(op)});
@@ -443,13 +443,13 @@ Point ShardFixture::MakePoint(PointId id, Random* random) const {
   return point;
 }
 
-WriteOp ShardFixture::SomeWrite(Random* random) const {
+WriteOp ShardFixture::RandomWrite(Random* random) const {
   switch (random->Below(11)) {
     case 8:
-      return DeleteVectors{SomeIds(random), {random->Below(2) == 0 ? "" : "small"}};
+      return DeleteVectors{RandomPointIds(random), {random->Below(2) == 0 ? "" : "small"}};
     case 9: {
-      UpdateVectors op{{}, SomeCondition(random)};
-      for (const PointId& id : SomeIds(random)) {
+      UpdateVectors op{{}, RandomCondition(random)};
+      for (const PointId& id : RandomPointIds(random)) {
         Point point = MakePoint(id, random);
         if (point.vectors.empty()) continue;
         op.points.push_back({id, std::move(point.vectors), ""});
@@ -457,22 +457,22 @@ WriteOp ShardFixture::SomeWrite(Random* random) const {
       return op;
     }
     case 10: {
-      UpsertPoints op{{}, static_cast<UpdateMode>(1 + random->Below(3)), SomeCondition(random)};
-      for (const PointId& id : SomeIds(random)) op.points.push_back(MakePoint(id, random));
+      UpsertPoints op{{}, static_cast<UpdateMode>(1 + random->Below(3)), RandomCondition(random)};
+      for (const PointId& id : RandomPointIds(random)) op.points.push_back(MakePoint(id, random));
       return op;
     }
     case 0:
-      return DeletePoints{SomeIds(random)};
+      return DeletePoints{RandomPointIds(random)};
     case 1:
-      return SetPayload{SomeIds(random), "{\"k\":" + std::to_string(random->Below(9)) + "}"};
+      return SetPayload{RandomPointIds(random), "{\"k\":" + std::to_string(random->Below(9)) + "}"};
     case 2:
-      return OverwritePayload{SomeIds(random), "{\"o\":[]}"};
+      return OverwritePayload{RandomPointIds(random), "{\"o\":[]}"};
     case 3:
-      return random->Below(2) == 0 ? WriteOp(ClearPayload{SomeIds(random)})
-                                   : WriteOp(DeletePayloadKeys{SomeIds(random), {"n", "k"}});
+      return random->Below(2) == 0 ? WriteOp(ClearPayload{RandomPointIds(random)})
+                                   : WriteOp(DeletePayloadKeys{RandomPointIds(random), {"n", "k"}});
     default: {
       UpsertPoints op;
-      for (const PointId& id : SomeIds(random)) op.points.push_back(MakePoint(id, random));
+      for (const PointId& id : RandomPointIds(random)) op.points.push_back(MakePoint(id, random));
       return op;
     }
   }

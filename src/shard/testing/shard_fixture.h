@@ -58,7 +58,7 @@ class ShardFixture : public ::testing::Test {
   // Appends the write to the log and applies it to the shard and the model.
   StatusOr<uint64_t> Write(const WriteOp& op, const WriteSession& session = {});
   // Appends several writes and applies them in one call.
-  std::vector<StatusOr<uint64_t>> WriteTogether(const std::vector<WriteOp>& ops);
+  std::vector<StatusOr<uint64_t>> WriteInOneBatch(const std::vector<WriteOp>& ops);
   StatusOr<uint64_t> Upsert(std::vector<Point> points) { return Write(UpsertPoints{points}); }
   StatusOr<std::vector<consensus::ApplyResult>> ApplyLog(uint64_t first, uint64_t last);
   LogIndex last() const { return LogIndex(log_.size()); }
@@ -77,7 +77,7 @@ class ShardFixture : public ::testing::Test {
 
   Point MakePoint(PointId id, Random* random) const;
   // Returns a random write of any type, on a small range of ids.
-  WriteOp SomeWrite(Random* random) const;
+  WriteOp RandomWrite(Random* random) const;
   std::string StateDir() const;
   ShardEnvironment Environment();
 
