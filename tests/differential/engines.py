@@ -1,4 +1,4 @@
-"""Vectron and Qdrant's embedded engine behind pair interface. Requests are REST bodies."""
+"""Vectron and Qdrant's embedded engine behind one interface. Requests are REST bodies."""
 
 import uuid
 

@@ -127,7 +127,7 @@ class Runner:
             return {"result": operations.measure(self._charts[cell.system])}
         if self._driver is None:
             self._deploy(cell)
-            # Loading the collection is the ingestion experiment, which always comes first in its group.
+            # Loading the collection is the ingestion experiment, always first in its group.
             result = ingestion.measure(self._deployment, self._driver, self._data, cell)
         if cell.experiment == "search":
             result = search.measure(self._deployment, self._driver, self._data, cell, self._profile)

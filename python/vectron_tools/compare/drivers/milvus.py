@@ -124,7 +124,7 @@ class MilvusDriver(Driver):
         return {segment.segmentID for segment in self._call(method).infos}
 
     def _is_settled(self):
-        """Returns whether the query nodes serve exactly the stored segments, all of them indexed."""
+        """Returns whether the query nodes serve exactly the stored segments, all indexed."""
         stored = self._segments("GetPersistentSegmentInfo")
         served = self._segments("GetQuerySegmentInfo")
         return stored == served and not self._index().pending_index_rows
