@@ -228,12 +228,12 @@ Labels FromProto(const google::protobuf::RepeatedPtrField<pb::Label>& in) {
 }
 
 void ToProto(const NodeInfo& info, pb::Node* out) {
-  DescribeNode(info, out);
+  WriteNodeFields(info, out);
   out->set_state(static_cast<uint32_t>(info.state));
 }
 
 StatusOr<NodeInfo> FromProto(const pb::Node& in) {
-  NodeInfo info = DescribedNode(in);
+  NodeInfo info = ReadNodeFields(in);
   VECTRON_ASSIGN_OR_RETURN(info.state, NodeStateOf(in.state()));
   return info;
 }

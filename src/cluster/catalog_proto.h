@@ -42,7 +42,7 @@ Tombstone FromProto(const pb::Tombstone& in);
 void ToProto(const StoreGeneration& generation, pb::StoreGeneration* out);
 StoreGeneration FromProto(const pb::StoreGeneration& in);
 
-// An absent range was written before versions existed, and is read as version 1.
+// Data written before cluster versions existed has no range, which is read as version 1.
 void ToProto(const VersionRange& versions, pb::VersionRange* out);
 VersionRange FromProto(const pb::VersionRange& in);
 
@@ -71,7 +71,7 @@ PublishCollection FromProto(const pb::PublishCollection& in);
 
 // Write and read the fields that pb::Node and pb::RegisterNode have in common.
 template <typename Message>
-void DescribeNode(const NodeInfo& info, Message* out) {
+void WriteNodeFields(const NodeInfo& info, Message* out) {
   out->set_node(info.node.value());
   out->set_store(info.store.value());
   out->set_internal_address(info.addresses.internal);
@@ -84,7 +84,7 @@ void DescribeNode(const NodeInfo& info, Message* out) {
 }
 
 template <typename Message>
-NodeInfo DescribedNode(const Message& in) {
+NodeInfo ReadNodeFields(const Message& in) {
   NodeInfo info;
   info.node = NodeId(in.node());
   info.store = StoreId(in.store());

@@ -62,7 +62,8 @@ inline constexpr size_t kCollectionAttributesBytesMax = 64 << 10;
 struct CollectionAttributes {
   std::string metadata;     // User-defined metadata.
   std::string strict_mode;  // Request limits. See gateway/strict_mode.h.
-  // Settings that have no effect and are only shown again. See api/rest/dialect/tuning_hints.h.
+  // Settings that are stored and returned to clients but have no effect. See
+  // api/rest/dialect/tuning_hints.h.
   std::string tuning_hints = {};
 
   bool operator==(const CollectionAttributes&) const = default;
@@ -76,7 +77,8 @@ struct CollectionInfo {
   PayloadSchema payload_schema;
   CollectionAttributes attributes;
   std::vector<std::string> aliases = {};  // Alternative names, sorted.
-  // The mark of a change that is being prepared. A cached map may predate its commit.
+  // The scope of a metadata change that is being prepared, or kNone. In a cached map, the change
+  // may have been committed since.
   FenceScope changing = FenceScope::kNone;
 
   uint64_t fence_version() const { return shards.front().fence.version(); }
@@ -180,7 +182,7 @@ struct HeartbeatRequest {
   VersionRange versions = {};
 };
 
-// Asks a shard's leader to transfer leadership. It has no effect in a different term.
+// A request for a shard's leader to transfer leadership. It has no effect in a different term.
 struct LeaderTransfer {
   ShardId shard;
   Term term;
@@ -199,8 +201,9 @@ struct HeartbeatResponse {
 // can distinguish a directory restored from an older copy from one that recovered from a crash.
 struct StoreGeneration {
   uint64_t number = 0;  // 0 if never advanced.
-  uint64_t mark = 0;    // Random, because a copy of the directory would reach the same `number`.
-  uint64_t previous_mark = 0;  // The random value of generation `number` - 1.
+  uint64_t mark =
+      0;  // A random nonce, because a copy of the directory would reach the same `number`.
+  uint64_t previous_mark = 0;  // The nonce of generation `number` - 1.
 
   bool operator==(const StoreGeneration&) const = default;
 };
@@ -217,7 +220,7 @@ struct RegisterRequest {
   StoreGeneration generation = {};
   VersionRange versions = {};  // A node that does not support the cluster version is rejected.
 
-  // The node as it describes itself.
+  // Returns this request's fields as a NodeInfo.
   NodeInfo Node() const {
     return {node, store, addresses, roles, NodeState::kUp, labels, versions};
   }
@@ -259,7 +262,7 @@ struct ClusterStatus {
     std::optional<NodeId> leader;  // nullopt if no leader is known.
     Term term;
     std::vector<Replica> replicas;
-    // Why the group cannot reach its desired state. Empty if it only needs time.
+    // Why the group cannot reach its desired state. Empty if it is not blocked.
     std::string blocked_reason;
     HashRange range;  // Set for shards only.
   };
@@ -358,14 +361,15 @@ struct AddPlacementMember {
 struct RemovePlacementMember {
   NodeId node;
 };
-// Drops a collection even if a shard cannot commit the fence. Replicas that are cut off rather than
-// lost keep serving gateways on their side until they reach placement. COLLECTION_NOT_FOUND.
+// Drops a collection even if a shard cannot commit the fence. Partitioned replicas keep serving the
+// gateways on their side of the partition until they reconnect to placement. Errors:
+// COLLECTION_NOT_FOUND.
 struct ForceDropCollection {
   std::string name;
 };
-// Like ChangeAliases, even if a shard cannot commit the fence. Replicas that are cut off rather
-// than lost keep serving the old alias to gateways on their side until they reach placement.
-// UNSUPPORTED before feature::kForcedAliasChanges.
+// Like ChangeAliases, even if a shard cannot commit the fence. Partitioned replicas keep serving
+// the old alias to the gateways on their side of the partition until they reconnect to placement.
+// Errors: UNSUPPORTED before feature::kForcedAliasChanges.
 struct ForceChangeAliases {
   std::vector<AliasChange> changes;
 };
@@ -377,7 +381,7 @@ struct CreateApiKey {
   bool operator==(const CreateApiKey&) const = default;
 };
 // Deletes a named API key. Errors: INVALID_ARGUMENT if it does not exist, so that a misspelled name
-// does not pass for a revocation, or UNSUPPORTED before feature::kApiKeys.
+// is not mistaken for a successful revocation, or UNSUPPORTED before feature::kApiKeys.
 struct RevokeApiKey {
   std::string name;
 

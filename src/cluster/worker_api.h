@@ -185,13 +185,14 @@ struct CompactResult {
 inline constexpr size_t kTransferChunkBytes = 1 << 20;
 
 // One step of copying a shard's files from or to a worker (ADR 61). The steps of a transfer must
-// not overlap. The worker forgets a transfer after an error, a restart or some idle minutes.
+// not overlap. The worker discards a transfer after an error, a restart or a few minutes of
+// inactivity.
 struct TransferRequest {
   enum class Step : uint8_t {
     // Starts a transfer with a snapshot that has every acknowledged write. Served by any replica.
     kExport = 1,
     kRead = 2,         // Returns the next chunk of the exported file `path` from `offset`.
-    kBeginImport = 3,  // Starts a transfer without files.
+    kBeginImport = 3,  // Starts an import into an empty directory.
     kWrite = 4,        // Writes `data` to the file `path` at `offset`.
     // Replaces the shard with the written snapshot, and ends the transfer. The shard must belong to
     // a staging collection and must never have had another replica.

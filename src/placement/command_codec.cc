@@ -35,7 +35,7 @@ StatusOr<InitCluster> Decode(const pb::InitCluster& in) {
 
 void Encode(const RegisterNode& command, pb::Command* out) {
   pb::RegisterNode* body = out->mutable_register_node();
-  DescribeNode(command.info, body);
+  WriteNodeFields(command.info, body);
   body->set_cluster_id(command.cluster_id);
   body->set_displaced_node(command.displaced_node.value());
   body->set_remove_displaced(command.remove_displaced);
@@ -43,7 +43,7 @@ void Encode(const RegisterNode& command, pb::Command* out) {
 }
 
 StatusOr<RegisterNode> Decode(const pb::RegisterNode& in) {
-  return RegisterNode{DescribedNode(in), in.cluster_id(), NodeId(in.displaced_node()),
+  return RegisterNode{ReadNodeFields(in), in.cluster_id(), NodeId(in.displaced_node()),
                       in.remove_displaced(), FromProto(in.generation())};
 }
 

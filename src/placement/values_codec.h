@@ -15,13 +15,13 @@ namespace vectron::placement {
 
 namespace pb = ::vectron::internal::placement;
 
-using cluster::catalog_proto::DescribedNode;
-using cluster::catalog_proto::DescribeNode;
 using cluster::catalog_proto::FenceScopeOf;
 using cluster::catalog_proto::FromProto;
 using cluster::catalog_proto::Malformed;
 using cluster::catalog_proto::NodeStateOf;
+using cluster::catalog_proto::ReadNodeFields;
 using cluster::catalog_proto::ToProto;
+using cluster::catalog_proto::WriteNodeFields;
 
 // Defined in catalog_codec.cc.
 void CatalogToProto(const Catalog& catalog, pb::Catalog* out);

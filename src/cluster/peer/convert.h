@@ -26,7 +26,7 @@ struct EmptyRequest {};
 template <typename T>
 struct ProtoOf;
 
-// Makes all three declarations.
+// Declares ToProto, FromProto and the ProtoOf specialization for T.
 #define VECTRON_DECLARE_PROTO(T, Message)           \
   void ToProto(const T& value, Message* out);       \
   Status FromProto(const Message& message, T* out); \

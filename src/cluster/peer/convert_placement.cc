@@ -204,7 +204,7 @@ StatusOr<ClusterChange> ReadClusterChange(const peer::ClusterChange& in) {
     case Message::CHANGE_NOT_SET:
       break;
   }
-  return InvalidArgument("this node does not know the change; it may need a newer release");
+  return InvalidArgument("unknown type of cluster change; this node may need a newer release");
 }
 
 }  // namespace
@@ -345,13 +345,13 @@ Status FromProto(const peer::ClusterChange& in, ClusterChange* out) {
 }
 
 void ToProto(const RegisterRequest& request, peer::RegisterRequest* out) {
-  catalog_proto::DescribeNode(request.Node(), out->mutable_node());
+  catalog_proto::WriteNodeFields(request.Node(), out->mutable_node());
   out->set_cluster_id(request.cluster_id);
   catalog_proto::ToProto(request.generation, out->mutable_generation());
 }
 
 Status FromProto(const peer::RegisterRequest& in, RegisterRequest* out) {
-  NodeInfo node = catalog_proto::DescribedNode(in.node());
+  NodeInfo node = catalog_proto::ReadNodeFields(in.node());
   *out = {.store = node.store,
           .node = node.node,
           .cluster_id = in.cluster_id(),

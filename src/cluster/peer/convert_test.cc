@@ -62,7 +62,7 @@ TYPED_TEST(RoundTripTest, IgnoresAFieldFromANewerRelease) {
   EXPECT_TRUE(Same(*read, value));
 }
 
-TEST(ConvertPlacementTest, RejectsValuesThatItCannotRepresent) {
+TEST(ConvertPlacementTest, RejectsUnrepresentableValues) {
   EXPECT_EQ(ReasonOf(Decode<ClusterChange>("\xa0\x06\x01").status()), Reason::kInvalidArgument);
 
   internal::placement::Collection collection;

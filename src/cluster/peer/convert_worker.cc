@@ -311,11 +311,12 @@ template <typename Row>
 Status UnpackRecords(const peer::Records& message, size_t* remaining, std::vector<Row>* out) {
   constexpr bool kIsScored = std::is_same_v<Row, ScoredRecord>;
   const int count = message.id_numbers_size();
-  const auto is_optional_column = [count](int size) { return size == 0 || size == count; };
+  const auto is_empty_or_full_size = [count](int size) { return size == 0 || size == count; };
   if (message.versions_size() != count || (kIsScored && message.scores_size() != count) ||
-      !is_optional_column(message.id_texts_size()) ||
-      !is_optional_column(message.payloads_size()) || !is_optional_column(message.vectors_size()) ||
-      !is_optional_column(message.order_values_size())) {
+      !is_empty_or_full_size(message.id_texts_size()) ||
+      !is_empty_or_full_size(message.payloads_size()) ||
+      !is_empty_or_full_size(message.vectors_size()) ||
+      !is_empty_or_full_size(message.order_values_size())) {
     return InvalidArgument("the arrays of a record list have different lengths");
   }
   if (static_cast<size_t>(count) > *remaining) return InvalidArgument("too many records");

@@ -13,13 +13,13 @@ HelloService::HelloService(ProcessHello hello, const IdentityService* identity)
     : ValueService("vectron.peer.Hello"), hello_(std::move(hello)) {
   AddCall<EmptyRequest, ProcessHello>(
       "Hello", [this, identity](ValueCall<EmptyRequest, ProcessHello>* call, EmptyRequest) {
-        ProcessHello now;
+        ProcessHello response;
         {
           MutexLock lock(mutex_);
-          now = hello_;
+          response = hello_;
         }
-        if (identity != nullptr) now.address = identity->Self().address;
-        call->Finish(std::move(now));
+        if (identity != nullptr) response.address = identity->Self().address;
+        call->Finish(std::move(response));
       });
 }
 

@@ -14,7 +14,7 @@
 
 namespace vectron::cluster {
 
-// A node's description of itself, which it serves from the moment it starts.
+// A node's identity and bootstrap state, served from startup for discovery and bootstrap.
 struct ProcessHello {
   StoreId store;
   std::string version;  // Version of the binary.
@@ -32,7 +32,7 @@ struct ProcessHello {
   std::vector<Roles> initial_member_roles;
   // Random for each process start. Distinguishes two processes with the same store id.
   uint64_t instance = 0;
-  // The cluster versions that the node supports, and the current one, or 0 if it does not know it.
+  // The cluster versions that the node supports, and the current one (0 if unknown).
   VersionRange versions;
   ClusterVersion cluster_version = 0;
   // Advertised HOST:PORT; filled in by the service.
@@ -50,9 +50,9 @@ class HelloService final : public ValueService {
   // Replaces the description that is served.
   void Set(ProcessHello hello);
 
-  // Returns UNAVAILABLE, with both cluster ids, for a caller from a different cluster. Such a
-  // caller is looking for a previous owner of this address, and node and shard ids are not unique
-  // across clusters. An empty id is accepted, because a joining node has none yet.
+  // Returns UNAVAILABLE, with both cluster ids, for a caller from a different cluster. Such a call
+  // is meant for a node that had this address earlier, and node and shard ids are not unique across
+  // clusters. An empty id is accepted, because a joining node has none yet.
   Status CheckCaller(const std::string& cluster_id) const;
 
  private:

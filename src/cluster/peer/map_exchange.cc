@@ -30,7 +30,8 @@ MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
   AddCall<uint64_t, ClusterMapPtr>(
       "GetNewer", [this](ValueCall<uint64_t, ClusterMapPtr>* call, uint64_t known_version) {
         const ClusterMapPtr map = placement_.Map();
-        // The id in the map would not distinguish a copy of the cluster from the original.
+        // Check the caller's cluster id. The id in the map is the same in a restored copy of the
+        // cluster.
         const bool is_foreign = call->cluster_id() != channels_.identity().Self().cluster_id;
         if (map == nullptr || map->version <= known_version || is_foreign) {
           return call->Finish(MakeError(Reason::kUnavailable, "this node has no newer map"));
@@ -51,12 +52,12 @@ ClusterMapPtr MapExchange::Poll() {
   const size_t count =
       current_map == nullptr ? peers.size() : std::min(kPeersPerMapPoll, peers.size());
   for (size_t i = 0; i < count; ++i) {
-    Callback<ClusterMapPtr> learn = [this](const StatusOr<ClusterMapPtr>& map) {
-      if (map.ok() && *map != nullptr) placement_.Learn(*map);
+    Callback<ClusterMapPtr> on_map = [this](const StatusOr<ClusterMapPtr>& map) {
+      if (map.ok() && *map != nullptr) placement_.UpdateMap(*map);
     };
     channels_.Call(peers[next_peer_++ % peers.size()].get(),
                    {.method = kGetNewerMethod, .deadline = SystemClock().Now() + kMapPollTimeout},
-                   known_version, std::move(learn));
+                   known_version, std::move(on_map));
   }
   return current_map;
 }

@@ -20,11 +20,11 @@ namespace vectron::cluster {
 class MapExchange final : public ValueService {
  public:
   // The pointers must outlive this object, and `channels` must be stopped before it is destroyed.
-  // `seeds` (HOST:PORT) are asked in addition to the nodes in the directory.
+  // `seeds` (HOST:PORT) are polled in addition to the nodes in the directory.
   MapExchange(PeerChannels* channels, const PeerDirectory* directory, PlacementClient* placement,
               const std::vector<std::string>& seeds);
 
-  // Returns the newest known map, or null, and asks the next few nodes for a newer one. Does not
+  // Returns the newest known map, or null, and polls the next few nodes for a newer one. Does not
   // block.
   ClusterMapPtr Poll();
 
@@ -36,7 +36,7 @@ class MapExchange final : public ValueService {
   std::atomic<size_t> next_peer_{0};
 };
 
-// Asks `node` for its map. Returns UNAVAILABLE unless it has one newer than `known_version`.
+// Fetches the map of `node`. Returns UNAVAILABLE unless it has one newer than `known_version`.
 void FetchNewerMap(PeerChannels* channels, const NodeInfo& node, uint64_t known_version,
                    Deadline deadline, Callback<ClusterMapPtr> done);
 

@@ -18,7 +18,7 @@ constexpr std::chrono::seconds kProbeTimeout{2};
 constexpr size_t kProbesPerRound = 3;
 
 // Wraps `done` in a callback that takes the relay's response.
-Callback<ForwardResponse> Unwrapping(Callback<std::string> done) {
+Callback<ForwardResponse> UnwrapForwarded(Callback<std::string> done) {
   return [done = std::move(done)](StatusOr<ForwardResponse> forwarded) mutable {
     if (!forwarded.ok()) return done(forwarded.status());
     done(std::move(forwarded->response));
@@ -41,7 +41,7 @@ void PeerChannel::Call(const PeerCallOptions& options, std::string request,
   channels_.Call(route->relay.get(), forward,
                  ForwardRequest{node_, route->store, std::string(options.method),
                                 std::move(request), options.is_mutation},
-                 Unwrapping(std::move(done)));
+                 UnwrapForwarded(std::move(done)));
 }
 
 StatusOr<PeerChannel::Route> PeerChannel::CurrentRoute() {
@@ -81,7 +81,8 @@ void PeerChannel::ProbeRelays(const Route& route) {
 
 void PeerChannel::Probe(const Channel& relay, StoreId store) {
   Callback<std::string> done = [self = shared_from_this(), relay](const auto& response) {
-    // The node may simply have a new IP address that is not in DNS yet.
+    // Record the addresses in the response: the node may have a new IP address that is not in DNS
+    // yet.
     if (response.ok()) self->channels_.identity().ReadHandshake(*response, "").IgnoreError();
     MutexLock lock(self->mutex_);
     Channel& current = self->route_.relay;
@@ -95,7 +96,7 @@ void PeerChannel::Probe(const Channel& relay, StoreId store) {
                  {.method = kForwardMethod, .deadline = SystemClock().Now() + kProbeTimeout},
                  ForwardRequest{node_, store, std::string(IdentityService::kMethod),
                                 channels_.identity().EncodeHandshake("")},
-                 Unwrapping(std::move(done)));
+                 UnwrapForwarded(std::move(done)));
 }
 
 }  // namespace vectron::cluster

@@ -10,10 +10,10 @@
 
 namespace vectron::cluster {
 
-// Sends calls to one node, wherever it currently listens. While the direct connection fails, calls
-// go through another node that has proved, by forwarding a probe, that it reaches the target
-// (ADR 51). A dead target therefore costs only probes. Calls are never retried here.
-// Thread-safe; must be owned by a shared_ptr.
+// Sends calls to one node at its current address. While the direct connection is down, calls go
+// through a relay: another node that has successfully forwarded a probe to the target (ADR 51).
+// Only probes, not calls, are relayed to a dead target. Calls are never retried here. Thread-safe;
+// must be owned by a shared_ptr.
 class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
  public:
   // `channels` and `directory` must outlive the channel.

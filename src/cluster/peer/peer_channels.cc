@@ -12,7 +12,7 @@ namespace vectron::cluster {
 namespace {
 
 // Decoding runs at about 1 GB/s, so a larger response would delay other calls.
-constexpr size_t kLargeBytes = 64 << 10;
+constexpr size_t kLargeResponseBytes = 64 << 10;
 // The server's timeout is shortened by up to this margin, so that its more specific error arrives
 // before the local deadline.
 constexpr std::chrono::milliseconds kResponseMarginMax{50};
@@ -126,7 +126,7 @@ void PeerChannels::CallBytes(net::ClientChannel* channel, const PeerCallOptions&
       [this, options, done = std::move(done)](const net::CallEnd& end,
                                               std::string response) mutable {
         if (!end.status.ok()) return done(ToStatus(end, options));
-        if (response.size() <= kLargeBytes) return done(std::move(response));
+        if (response.size() <= kLargeResponseBytes) return done(std::move(response));
         // If the pool's queue is full, run the callback inline instead of failing.
         auto shared = std::make_shared<std::pair<Callback<std::string>, std::string>>(
             std::move(done), std::move(response));

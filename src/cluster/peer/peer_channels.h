@@ -73,7 +73,7 @@ class PeerChannels {
   template <typename Request, typename Response>
   void Call(net::ClientChannel* channel, const PeerCallOptions& options, const Request& request,
             Callback<Response> done) {
-    CallBytes(channel, options, Encode(request), Decoding(options, std::move(done)));
+    CallBytes(channel, options, Encode(request), DecodingCallback(options, std::move(done)));
   }
   // Like Call, but with a serialized request and response.
   void CallBytes(net::ClientChannel* channel, const PeerCallOptions& options, std::string request,
@@ -81,7 +81,8 @@ class PeerChannels {
 
   // Wraps `done` in a callback that takes a serialized response.
   template <typename Response>
-  static Callback<std::string> Decoding(const PeerCallOptions& options, Callback<Response> done) {
+  static Callback<std::string> DecodingCallback(const PeerCallOptions& options,
+                                                Callback<Response> done) {
     return [done = std::move(done), options](StatusOr<std::string> bytes) mutable {
       if (!bytes.ok()) return done(bytes.status());
       StatusOr<Response> response = Decode<Response>(*bytes);

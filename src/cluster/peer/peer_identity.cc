@@ -70,11 +70,11 @@ class IdentityService::Handshake final : public net::ClientHandshake {
     if (!peer.ok()) return peer.status();
     // A call addressed to any node may go through a load balancer, whose IP address must not be
     // recorded as the node's.
-    const bool wants_any_node = expected_.store == StoreId() && !expected_.is_member &&
-                                !expected_.advertises_address && peer->address != address_;
-    if (!wants_any_node) service_->LearnFrom({.sender = *peer}, ip);
+    const bool accepts_any_node = expected_.store == StoreId() && !expected_.is_member &&
+                                  !expected_.advertises_address && peer->address != address_;
+    if (!accepts_any_node) service_->RecordAddresses({.sender = *peer}, ip);
     if (IsExpected(*peer)) {
-      // A seed must stay reachable for the Hello call, which reports its release.
+      // Skip the version check for a seed, so that the Hello call can report its version.
       if (expected_.store == StoreId()) return OkStatus();
       return CheckOverlap("the node", peer->versions, "this node", service_->Self().versions);
     }
@@ -105,7 +105,7 @@ IdentityService::IdentityService(std::shared_ptr<net::Resolver> resolver,
     : ValueService("vectron.peer.Identity"), resolver_(std::move(resolver)), tls_(std::move(tls)) {
   AddCall<HandshakeMessage, HandshakeMessage>(
       "Introduce", [this](auto* call, const HandshakeMessage& peer) {
-        LearnFrom(peer, peer.ip);
+        RecordAddresses(peer, peer.ip);
         call->Finish(HandshakeMessage{Self(), "", resolver_->ObservedIps()});
       });
 }
@@ -124,18 +124,18 @@ std::string IdentityService::EncodeHandshake(const std::string& local_ip) {
   const HandshakeMessage handshake_message{Self(), local_ip, resolver_->ObservedIps()};
   // Record this node's own IP address, so that later responses pass it to peers that can reach this
   // node only through a relay.
-  LearnFrom({.sender = handshake_message.sender}, local_ip);
+  RecordAddresses({.sender = handshake_message.sender}, local_ip);
   return Encode(handshake_message);
 }
 
 StatusOr<PeerIdentity> IdentityService::ReadHandshake(std::string_view response,
                                                       const std::string& ip) {
   VECTRON_ASSIGN_OR_RETURN(const HandshakeMessage peer, Decode<HandshakeMessage>(response));
-  LearnFrom(peer, ip);
+  RecordAddresses(peer, ip);
   return peer.sender;
 }
 
-void IdentityService::LearnFrom(const HandshakeMessage& peer, const std::string& ip) {
+void IdentityService::RecordAddresses(const HandshakeMessage& peer, const std::string& ip) {
   if (AreInDifferentClusters(peer.sender, Self())) return;
   const StatusOr<net::HostPort> address = net::ParseHostPort(peer.sender.address);
   if (address.ok()) resolver_->RecordIp(address->host, ip, net::Resolver::Source::kObserved);

@@ -30,8 +30,8 @@ struct ExpectedPeer {
 
 // Both sides of the handshake that opens every connection between nodes (ADR 50). The client drops
 // a connection to the wrong node before it carries a request, and both sides learn IP addresses,
-// which makes them independent of DNS. This guards against mistakes. Mutual TLS keeps attackers out
-// (ADR 60). Thread-safe; must be owned by a shared_ptr.
+// which makes them independent of DNS. This detects misconfiguration and stale DNS. Authentication
+// is left to mutual TLS (ADR 60). Thread-safe; must be owned by a shared_ptr.
 class IdentityService final : public ValueService,
                               public std::enable_shared_from_this<IdentityService> {
  public:
@@ -61,7 +61,7 @@ class IdentityService final : public ValueService,
  private:
   class Handshake;
 
-  void LearnFrom(const HandshakeMessage& peer, const std::string& ip);
+  void RecordAddresses(const HandshakeMessage& peer, const std::string& ip);
 
   const std::shared_ptr<net::Resolver> resolver_;
   const std::shared_ptr<net::TlsContext> tls_;

@@ -31,7 +31,7 @@ TEST(PeerServerTest, ServesHelloBeforeRolesAreAttached) {
   EXPECT_EQ(ReasonOf(fetch_hello("nowhere").status()), Reason::kInvalidArgument);
 }
 
-TEST(PeerServerTest, NodeWithTheExpectedStoreInAnotherClusterGetsNoCall) {
+TEST(PeerServerTest, RejectsMatchingStoreIdInDifferentCluster) {
   const auto identity = std::make_shared<IdentityService>();
   identity->SetSelf({"original", StoreId(7), ""});
   const auto server = PeerServer::Start({.listen = "127.0.0.1:0", .identity = identity.get()}, {});

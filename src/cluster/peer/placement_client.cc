@@ -13,7 +13,7 @@
 namespace vectron::cluster {
 namespace {
 
-constexpr std::chrono::seconds kHeartbeatTime{2};
+constexpr std::chrono::seconds kHeartbeatTotalTimeout{2};
 
 // Returns true if a retry, on this member or another, may succeed.
 bool IsTransient(const Status& status) {
@@ -135,7 +135,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       }
     }
     if (should_retry) return TryNextMember();
-    // A successful watch does not prove that the member is up to date.
+    // A stale member can also complete a watch, so that does not make it the preferred member.
     if (response.ok() && kind_ != Kind::kWatch) client_.Prefer(member);
     Finish(std::move(response));
   }
@@ -220,7 +220,7 @@ void PlacementClient::SetLocal(NodeId self, PlacementApi* placement) {
 }
 
 void PlacementClient::SetCachedMap(ClusterMapPtr map) {
-  Learn(map);
+  UpdateMap(map);
   MutexLock lock(mutex_);
   cached_map_ = std::move(map);
 }
@@ -230,10 +230,10 @@ ClusterMapPtr PlacementClient::Map() {
   return map_;
 }
 
-Callback<ClusterMapPtr> PlacementClient::ObserveMap(Callback<ClusterMapPtr> done) {
+Callback<ClusterMapPtr> PlacementClient::WithMapUpdate(Callback<ClusterMapPtr> done) {
   return [this, done = std::move(done)](StatusOr<ClusterMapPtr> map) mutable {
     if (map.ok() && *map != nullptr) {
-      Learn(*map);
+      UpdateMap(*map);
       MutexLock lock(mutex_);
       cached_map_ = nullptr;
     }
@@ -241,7 +241,7 @@ Callback<ClusterMapPtr> PlacementClient::ObserveMap(Callback<ClusterMapPtr> done
   };
 }
 
-void PlacementClient::Learn(const ClusterMapPtr& map) {
+void PlacementClient::UpdateMap(const ClusterMapPtr& map) {
   MutexLock lock(mutex_);
   if (map->version <= (map_ == nullptr ? 0 : map_->version)) return;
   map_ = map;
@@ -335,7 +335,7 @@ void PlacementClient::Start(Kind kind, Deadline deadline,
 void PlacementClient::CreateCollection(CollectionSettings settings, Deadline deadline,
                                        Callback<CollectionInfo> done) {
   Start<CollectionInfo>(
-      Kind::kChange, deadline,
+      Kind::kMutating, deadline,
       [settings = std::move(settings), deadline](PlacementApi& api, auto responder) {
         api.CreateCollection(settings, deadline, std::move(responder));
       },
@@ -344,7 +344,7 @@ void PlacementClient::CreateCollection(CollectionSettings settings, Deadline dea
 
 void PlacementClient::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
   Start<bool>(
-      Kind::kChange, deadline,
+      Kind::kMutating, deadline,
       [name = std::move(name), deadline](PlacementApi& api, auto responder) {
         api.DropCollection(name, deadline, std::move(responder));
       },
@@ -355,7 +355,7 @@ void PlacementClient::GetMap(Deadline deadline, Callback<ClusterMapPtr> done) {
   Start<ClusterMapPtr>(
       Kind::kRead, deadline,
       [deadline](PlacementApi& api, auto responder) { api.GetMap(deadline, std::move(responder)); },
-      ObserveMap(std::move(done)));
+      WithMapUpdate(std::move(done)));
 }
 
 void PlacementClient::WatchMap(uint64_t known_version, Deadline deadline,
@@ -371,13 +371,13 @@ void PlacementClient::WatchMap(uint64_t known_version, Deadline deadline,
       [known_version, deadline](PlacementApi& api, auto responder) {
         api.WatchMap(known_version, deadline, std::move(responder));
       },
-      ObserveMap(std::move(done)));
+      WithMapUpdate(std::move(done)));
 }
 
 void PlacementClient::ChangeCluster(ClusterChange change, Deadline deadline,
                                     Callback<uint64_t> done) {
   Start<uint64_t>(
-      Kind::kChange, deadline,
+      Kind::kMutating, deadline,
       [change = std::move(change), deadline](PlacementApi& api, auto responder) {
         api.ChangeCluster(change, deadline, std::move(responder));
       },
@@ -396,7 +396,7 @@ void PlacementClient::Register(RegisterRequest request, Deadline deadline,
 
 void PlacementClient::Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) {
   Start<HeartbeatResponse>(
-      Kind::kRead, SystemClock().Now() + kHeartbeatTime,
+      Kind::kRead, SystemClock().Now() + kHeartbeatTotalTimeout,
       [request = std::move(request)](PlacementApi& api, auto responder) {
         api.Heartbeat(request, std::move(responder));
       },

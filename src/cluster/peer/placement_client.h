@@ -48,8 +48,8 @@ class PlacementClient final : public PlacementApi {
   void SetCachedMap(ClusterMapPtr map);
   // Returns the newest map seen so far, or null if there is none.
   ClusterMapPtr Map();
-  // Records a map of this cluster, whatever its source, unless a newer one is known.
-  void Learn(const ClusterMapPtr& map);
+  // Caches a map of this cluster from any source, unless a newer one is already cached.
+  void UpdateMap(const ClusterMapPtr& map);
 
   void CreateCollection(CollectionSettings settings, Deadline deadline,
                         Callback<CollectionInfo> done) override;
@@ -68,16 +68,17 @@ class PlacementClient final : public PlacementApi {
   struct Member;
   using Members = std::vector<Member>;
   enum class Kind {
-    kRead,    // Hedged across members.
-    kWatch,   // A long poll. Tries each member once, so that the caller learns of an outage.
-    kChange,  // Retried only if it definitely was not applied.
+    kRead,      // Hedged across members.
+    kWatch,     // A long poll. Tries each member once, so that the caller learns of an outage.
+    kMutating,  // Retried only if it definitely was not applied.
   };
 
   template <typename Response>
   void Start(Kind kind, Deadline deadline,
              std::function<void(PlacementApi&, Callback<Response>)> invoke_api,
              Callback<Response> done);
-  Callback<ClusterMapPtr> ObserveMap(Callback<ClusterMapPtr> done);
+  // Wraps `done` in a callback that first passes the map to UpdateMap.
+  Callback<ClusterMapPtr> WithMapUpdate(Callback<ClusterMapPtr> done);
   void Prefer(const Member& member);
 
   std::shared_ptr<const Members> CurrentMembers();

@@ -41,7 +41,7 @@ void RelayService::Forward(ValueCall<ForwardRequest, ForwardResponse>* call,
   }
   const std::optional<NodeInfo> target = directory_.Find(request.node);
   if (!target.has_value() || target->store != request.store) {
-    return call->Finish(MakeError(Reason::kUnavailable, "the relay does not know the target node"));
+    return call->Finish(MakeError(Reason::kUnavailable, "the target node is unknown to the relay"));
   }
   const auto channel = channels_.ToNode(*target);
   if (!channel.ok()) return call->Finish(channel.status());

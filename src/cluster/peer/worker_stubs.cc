@@ -54,7 +54,8 @@ class WorkerStubs::Stub final : public WorkerApi {
   }
   template <typename Request, typename Response>
   void Call(const PeerCallOptions& options, const Request& request, Callback<Response> done) {
-    channel_->Call(options, Encode(request), PeerChannels::Decoding(options, std::move(done)));
+    channel_->Call(options, Encode(request),
+                   PeerChannels::DecodingCallback(options, std::move(done)));
   }
 
   const std::shared_ptr<PeerChannel> channel_;

@@ -176,7 +176,7 @@ class WorkerStubsTest : public ::testing::Test {
 };
 
 TEST_F(WorkerStubsTest, EveryMethodRoundTrips) {
-  const auto without_local = [](auto request) {
+  const auto without_local_fields = [](auto request) {
     if constexpr (requires { request.read; }) {
       request.read.deadline = kNoDeadline;
       request.read.cancelled = nullptr;
@@ -190,7 +190,7 @@ TEST_F(WorkerStubsTest, EveryMethodRoundTrips) {
     const auto result = Call(method, request);
     ASSERT_TRUE(result.ok()) << result.status();
     EXPECT_TRUE(Same(*result, response));
-    EXPECT_TRUE(Same(without_local(received), request));
+    EXPECT_TRUE(Same(without_local_fields(received), request));
   };
   check(&WorkerApi::Write, AnyValue<WriteRequest>(11), worker_.write, worker_.write_result);
   check(&WorkerApi::Search, AnyValue<SearchRequest>(12), worker_.search, worker_.search_response);

@@ -9,12 +9,12 @@ void Delivery::SetReceiver(consensus::TransportReceiver* receiver) {
   receiver_ = receiver;
 }
 
-void Delivery::OnStream(NodeId node) {
+void Delivery::OnStreamOpened(NodeId node) {
   MutexLock lock(mutex_);
   live_peers_.insert(node);
 }
 
-void Delivery::OnBroken(NodeId node) {
+void Delivery::OnStreamBroken(NodeId node) {
   MutexLock lock(mutex_);
   if (live_peers_.erase(node) > 0 && receiver_ != nullptr) receiver_->OnPeerLost(node);
 }
@@ -27,8 +27,8 @@ void Delivery::Deliver(NodeId from, std::vector<consensus::GroupMessage> message
   if (receiver_ != nullptr) receiver_->OnMessages(from, std::move(messages));
 }
 
-StatusOr<std::string> Delivery::Offer(NodeId from, GroupId group, const std::string& name,
-                                      uint64_t bytes) {
+StatusOr<std::string> Delivery::OfferSnapshot(NodeId from, GroupId group, const std::string& name,
+                                              uint64_t bytes) {
   MutexLock lock(mutex_);
   if (receiver_ == nullptr) {
     return MakeError(Reason::kUnavailable, "this node is not accepting snapshots at the moment");

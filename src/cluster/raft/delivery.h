@@ -20,14 +20,15 @@ class Delivery {
   void SetReceiver(consensus::TransportReceiver* receiver);
 
   // Called when a stream from or to `node` is established.
-  void OnStream(NodeId node);
+  void OnStreamOpened(NodeId node);
   // Called when a stream from or to `node` breaks. A crash breaks all of a node's streams, so the
   // loss is reported only once, unless the host has received something from the node in between.
-  void OnBroken(NodeId node);
+  void OnStreamBroken(NodeId node);
 
   void Deliver(NodeId from, std::vector<consensus::GroupMessage> messages);
   // See consensus::TransportReceiver::OnSnapshotOffered. Returns UNAVAILABLE if no receiver is set.
-  StatusOr<std::string> Offer(NodeId from, GroupId group, const std::string& name, uint64_t bytes);
+  StatusOr<std::string> OfferSnapshot(NodeId from, GroupId group, const std::string& name,
+                                      uint64_t bytes);
   // Returns false if no receiver is set.
   bool Deliver(NodeId from, consensus::SnapshotTransfer transfer);
 

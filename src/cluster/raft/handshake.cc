@@ -5,7 +5,7 @@
 namespace vectron::cluster {
 namespace {
 
-constexpr std::chrono::minutes kLogAgainAfter{1};
+constexpr std::chrono::minutes kLogRepeatInterval{1};
 
 std::string NameOf(const PeerId& id) {
   return fmt::format("node {} (store {:016x})", id.node.value(), id.store.value());
@@ -47,7 +47,7 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
   const std::optional<NodeInfo> known_node = directory.Find(hello.from.node);
   if (!known_node.has_value()) return OkStatus();
   if (known_node->store != hello.from.store) {
-    return InvalidArgument(fmt::format("{} called {}, which knows the node as {}", caller,
+    return InvalidArgument(fmt::format("{} called {}, but that node id is registered as {}", caller,
                                        local_name, NameOf({known_node->node, known_node->store})));
   }
   if (known_node->state == NodeState::kRemoved) {
@@ -57,13 +57,13 @@ Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
   return OkStatus();
 }
 
-bool IsRefusal(const Status& status) {
+bool IsRejection(const Status& status) {
   const Reason reason = ReasonOf(status);
   return reason == Reason::kInvalidArgument || reason == Reason::kIncompatibleFormat;
 }
 
 bool LogThrottle::ShouldLog(const Status& status, TimePoint now) {
-  if (status == last_ && now - logged_at_ < kLogAgainAfter) return false;
+  if (status == last_ && now - logged_at_ < kLogRepeatInterval) return false;
   last_ = status;
   logged_at_ = now;
   return true;

@@ -25,7 +25,8 @@ StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self);
 // until one of them changes.
 Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
                   const PeerDirectory& directory);
-bool IsRefusal(const Status& status);
+// Returns true if the peer rejected the stream, as opposed to a transient failure.
+bool IsRejection(const Status& status);
 
 // Rate-limits a repeated log message. Allows a status if it differs from the previous one, and
 // otherwise once a minute. Not thread-safe.

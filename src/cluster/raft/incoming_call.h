@@ -43,7 +43,7 @@ class IncomingCall : public net::CallHandler, public std::enable_shared_from_thi
   bool has_ended_ ABSL_GUARDED_BY(mutex_) = false;
   bool peer_closed_ ABSL_GUARDED_BY(mutex_) = false;
   grpc::Status status_ ABSL_GUARDED_BY(mutex_);
-  std::optional<std::string> queued_response_ ABSL_GUARDED_BY(mutex_);  // The queued response.
+  std::optional<std::string> queued_response_ ABSL_GUARDED_BY(mutex_);
   std::string message_;  // Destination of the pending read.
 };
 

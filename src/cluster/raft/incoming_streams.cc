@@ -24,18 +24,19 @@ class IncomingMessages final : public IncomingCall {
     const auto transport = transport_.Enter();
     Status status = TransportNotStarted();
     if (transport) {
-      status = reader_.has_value() ? Take(&*transport, message) : Begin(&*transport, message);
+      status = reader_.has_value() ? HandleFrame(&*transport, message)
+                                   : HandleHello(&*transport, message);
     }
     if (status.ok()) return ReadNext();
     End(net::ToGrpcStatus(status));
-    Leave();
+    ReportStreamEnd();
   }
   void OnPeerClosed() override {
     End(grpc::Status::OK);
-    Leave();
+    ReportStreamEnd();
   }
 
-  Status Begin(RaftTransport* transport, std::string_view message) {
+  Status HandleHello(RaftTransport* transport, std::string_view message) {
     VECTRON_ASSIGN_OR_RETURN(const StreamHello hello, Decode<StreamHello>(message));
     VECTRON_RETURN_IF_ERROR(transport->Admit(shared_from_this(), hello));
     from_ = hello.from.node.value();
@@ -43,18 +44,19 @@ class IncomingMessages final : public IncomingCall {
     Respond(Encode(StreamHelloAck()));
     return OkStatus();
   }
-  Status Take(RaftTransport* transport, std::string_view message) {
+  Status HandleFrame(RaftTransport* transport, std::string_view message) {
     VECTRON_ASSIGN_OR_RETURN(MessageFrame frame, Decode<MessageFrame>(message));
-    // Reported separately, because on a slow link most fragments share a frame with a heartbeat.
+    // Report the fragment with its own empty call. On a slow link, most frames with a fragment also
+    // carry a heartbeat, which would otherwise hide the congestion.
     if (frame.part.has_value()) transport->OnMessages(NodeId(from_), {});
     VECTRON_ASSIGN_OR_RETURN(auto messages, reader_->Take(std::move(frame)));
     if (!messages.empty()) transport->OnMessages(NodeId(from_), std::move(messages));
     return OkStatus();
   }
-  void Leave() {
+  void ReportStreamEnd() {
     const NodeId from(from_.exchange(0));
     const auto transport = transport_.Enter();
-    if (transport && from != NodeId()) transport->OnBroken(shared_from_this(), from);
+    if (transport && from != NodeId()) transport->OnStreamBroken(shared_from_this(), from);
   }
 
   Attached<RaftTransport>& transport_;
@@ -93,12 +95,12 @@ class IncomingSnapshot final : public IncomingCall {
   // snapshot, and otherwise reads the next message.
   template <typename Step>
   void Run(SnapshotReceiver* receiver, Step step) {
-    const bool runs = receiver->Run([self = shared_from_this(), this, step = std::move(step)] {
+    const bool submitted = receiver->Run([self = shared_from_this(), this, step = std::move(step)] {
       const StatusOr<bool> is_complete = step();
       if (!is_complete.ok()) return End(net::ToGrpcStatus(is_complete.status()));
       *is_complete ? End(grpc::Status::OK) : ReadNext();
     });
-    if (!runs)
+    if (!submitted)
       End(net::ToGrpcStatus(MakeError(Reason::kOverloaded, "too many incoming snapshots")));
   }
   StatusOr<bool> Begin(SnapshotReceiver* receiver, const SnapshotOffer& offer) {

@@ -21,8 +21,9 @@ size_t BytesOf(const GroupMessage& message) { return message.bytes.size() + kMes
 
 }  // namespace
 
-// A leader that probes a follower repeats its append after every heartbeat response. Heartbeats
-// overtake appends, so on a slow link the copies would pile up faster than they are sent.
+// While a follower is in the probe state, its leader repeats its append after every heartbeat
+// response. Heartbeats overtake appends, so on a slow link the copies would pile up faster than
+// they are sent.
 bool MessageQueue::IsLargeDuplicate(const GroupMessage& message) const {
   return message.bytes.size() > kFrameBytes &&
          std::any_of(regular_.begin(), regular_.end(), [&](const GroupMessage& queued) {
@@ -39,8 +40,8 @@ bool MessageQueue::HasCapacityFor(const GroupMessage& message) const {
          bytes_ + BytesOf(message) <= factor * limits_.bytes_max;
 }
 
-MessageQueue::Pushed MessageQueue::Push(std::vector<GroupMessage> messages) {
-  Pushed pushed;
+MessageQueue::PushResult MessageQueue::Push(std::vector<GroupMessage> messages) {
+  PushResult pushed;
   MutexLock lock(mutex_);
   for (GroupMessage& message : messages) {
     if (!is_open_ || !HasCapacityFor(message) || IsLargeDuplicate(message)) {

@@ -27,12 +27,12 @@ class MessageQueue {
 
   explicit MessageQueue(const Limits& limits) : limits_(limits) {}
 
-  struct Pushed {
+  struct PushResult {
     size_t dropped_count = 0;
     // True if the last TakeFrame found the queue empty, so the consumer must be woken.
     bool wake_consumer = false;
   };
-  Pushed Push(std::vector<consensus::GroupMessage> messages);
+  PushResult Push(std::vector<consensus::GroupMessage> messages);
 
   // Fills `frame` with the next data to send. Returns false if the queue is empty.
   bool TakeFrame(MessageFrame* frame);

@@ -13,7 +13,7 @@ namespace {
 // The backoff is reset only if the stream lasted at least this long.
 constexpr std::chrono::seconds kStableStreamDuration{1};
 // How often the directory is polled for an unknown peer.
-constexpr std::chrono::milliseconds kUnknownDelay{100};
+constexpr std::chrono::milliseconds kUnknownPeerPollInterval{100};
 // An unreachable peer is logged after the delay, and then at intervals.
 constexpr std::chrono::seconds kWarningDelay{2};
 constexpr std::chrono::seconds kWarningInterval{30};
@@ -63,7 +63,7 @@ void PeerLink::Start() {
 }
 
 size_t PeerLink::Send(std::vector<consensus::GroupMessage> messages) {
-  const MessageQueue::Pushed pushed = queue_.Push(std::move(messages));
+  const MessageQueue::PushResult pushed = queue_.Push(std::move(messages));
   if (!pushed.wake_consumer) return pushed.dropped_count;
   std::shared_ptr<Stream> stream;
   {
@@ -104,14 +104,14 @@ void PeerLink::Dial() {
   dial_scheduled_ = false;
   const std::optional<NodeInfo> peer = environment_.directory->Find(node_);
   if (!peer.has_value() || peer->state == NodeState::kRemoved || peer->addresses.internal.empty()) {
-    return DialAfter(kUnknownDelay);
+    return DialAfter(kUnknownPeerPollInterval);
   }
   StatusOr<std::shared_ptr<net::ClientChannel>> channel = ChannelTo(*peer);
   if (!channel.ok()) {
-    if (refusals_.ShouldLog(channel.status(), SystemClock().Now())) {
+    if (rejection_log_throttle_.ShouldLog(channel.status(), SystemClock().Now())) {
       VECTRON_LOG_WARN("node {}: {}", node_.value(), std::string(channel.status().message()));
     }
-    return DialAfter(options_.refused_delay);
+    return DialAfter(options_.retry_delay_after_rejection);
   }
   auto stream = std::make_shared<Stream>(shared_from_this(), HelloTo(*peer, self_));
   {
@@ -142,7 +142,7 @@ StatusOr<std::shared_ptr<net::ClientChannel>> PeerLink::ChannelTo(const NodeInfo
 void PeerLink::OnHelloAck() {
   is_accepted_ = true;
   accepted_at_ = SystemClock().Now();
-  environment_.delivery->OnStream(node_);
+  environment_.delivery->OnStreamOpened(node_);
   VECTRON_LOG_DEBUG("connected to node {} at {}", node_.value(), channel_->address());
 }
 
@@ -156,18 +156,18 @@ void PeerLink::OnEnd(const net::CallEnd& end) {
   queue_.Close();
   const Status cause = net::FromGrpcStatus(end.status);
   if (std::exchange(is_accepted_, false)) {
-    environment_.delivery->OnBroken(node_);
+    environment_.delivery->OnStreamBroken(node_);
     next_warning_ = now + kWarningDelay;
     VECTRON_LOG_DEBUG("lost node {}: {}", node_.value(), std::string(cause.message()));
     if (now - accepted_at_ >= kStableStreamDuration) delay_ = options_.reconnect_delay;
   }
-  if (IsRefusal(cause)) {
-    if (refusals_.ShouldLog(cause, now)) {
+  if (IsRejection(cause)) {
+    if (rejection_log_throttle_.ShouldLog(cause, now)) {
       VECTRON_LOG_WARN("node {} at {} rejected this node: {}", node_.value(), channel_->address(),
                        std::string(cause.message()));
     }
     channel_ = nullptr;  // The next attempt resolves the address again.
-    return DialAfter(options_.refused_delay);
+    return DialAfter(options_.retry_delay_after_rejection);
   }
   if (now >= next_warning_) {
     next_warning_ = now + kWarningInterval;

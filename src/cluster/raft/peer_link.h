@@ -30,7 +30,7 @@ struct PeerLinkOptions {
   std::chrono::milliseconds reconnect_delay{10};
   std::chrono::milliseconds reconnect_delay_max{1'000};
   // The delay before reconnecting after the peer has rejected this node.
-  std::chrono::milliseconds refused_delay{5'000};
+  std::chrono::milliseconds retry_delay_after_rejection{5'000};
 };
 
 // The outgoing Raft message stream to one peer. It uses a dedicated connection and reconnects
@@ -87,7 +87,7 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
   bool is_accepted_ = false;
   TimePoint accepted_at_;
   TimePoint next_warning_;
-  LogThrottle refusals_;
+  LogThrottle rejection_log_throttle_;
 };
 
 }  // namespace vectron::cluster

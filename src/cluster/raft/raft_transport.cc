@@ -19,7 +19,7 @@ prometheus::Counter& CounterOf(MetricsRegistry* registry, const char* name, cons
 }
 
 // Returns true if the node can host Raft replicas.
-bool HasGroups(const NodeInfo& node) {
+bool CanHostReplicas(const NodeInfo& node) {
   return node.state != NodeState::kRemoved && !node.addresses.internal.empty() &&
          (node.roles.placement || node.roles.worker);
 }
@@ -50,7 +50,7 @@ StatusOr<std::unique_ptr<RaftTransport>> RaftTransport::Start(const RaftTranspor
       SnapshotSender::Environment{transport->snapshot_loop_.get(), environment.directory,
                                   &transport->snapshot_files_, options.identity.get()});
   RaftTransport* const started = transport.get();
-  started->message_loop_->Post([started] { started->FollowDirectory(); });
+  started->message_loop_->Post([started] { started->SyncWithDirectory(); });
   started->snapshot_loop_->Post([started] { started->CleanUpSnapshots(); });
   return transport;
 }
@@ -119,12 +119,12 @@ std::shared_ptr<PeerLink> RaftTransport::LinkTo(NodeId node) {
   return link;
 }
 
-void RaftTransport::FollowDirectory() {
+void RaftTransport::SyncWithDirectory() {
   const uint64_t version = environment_.directory->version();
   if (std::exchange(directory_version_, version) != version) {
     for (const NodeInfo& node : environment_.directory->All()) {
       if (node.node == options_.self.id.node) continue;
-      if (HasGroups(node)) {
+      if (CanHostReplicas(node)) {
         // The peer may have a new address, or may accept this node now.
         if (const auto link = LinkTo(node.node)) link->ReconnectNow();
       } else {
@@ -132,7 +132,7 @@ void RaftTransport::FollowDirectory() {
       }
     }
   }
-  message_loop_->PostAfter(kDirectoryPeriod, [this] { FollowDirectory(); });
+  message_loop_->PostAfter(kDirectoryPeriod, [this] { SyncWithDirectory(); });
 }
 
 void RaftTransport::Disconnect(NodeId node) {
@@ -172,7 +172,7 @@ Status RaftTransport::Check(const StreamHello& hello) {
   Status status = CheckHello(hello, options_.self, *environment_.directory);
   if (status.ok()) return status;
   MutexLock lock(mutex_);
-  if (refusals_.ShouldLog(status, SystemClock().Now())) {
+  if (rejection_log_throttle_.ShouldLog(status, SystemClock().Now())) {
     VECTRON_LOG_WARN("rejected a Raft stream from another node: {}", std::string(status.message()));
   }
   return status;
@@ -189,12 +189,12 @@ Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const S
     }
     incoming_.emplace(stream, hello.from.node);
   }
-  // Left to time out, the abandoned stream would later report a healthy peer as lost.
+  // End the peer's previous stream now. Its later timeout would report a healthy peer as lost.
   if (previous != nullptr) {
-    OnBroken(previous, hello.from.node);
+    OnStreamBroken(previous, hello.from.node);
     previous->End({grpc::StatusCode::UNAVAILABLE, "replaced by a newer stream"});
   }
-  delivery_.OnStream(hello.from.node);
+  delivery_.OnStreamOpened(hello.from.node);
   if (!hello.address.empty() &&
       environment_.directory->Relocate(hello.from.node, hello.from.store, hello.address)) {
     VECTRON_LOG_INFO("node {} has moved to {}", hello.from.node.value(), hello.address);
@@ -209,12 +209,12 @@ void RaftTransport::OnMessages(NodeId from, std::vector<consensus::GroupMessage>
   delivery_.Deliver(from, std::move(messages));
 }
 
-void RaftTransport::OnBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from) {
+void RaftTransport::OnStreamBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from) {
   {
     MutexLock lock(mutex_);
     if (incoming_.erase(stream) == 0) return;
   }
-  delivery_.OnBroken(from);
+  delivery_.OnStreamBroken(from);
 }
 
 }  // namespace vectron::cluster

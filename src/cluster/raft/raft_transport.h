@@ -67,7 +67,7 @@ class RaftTransport final : public consensus::Transport {
   Status Admit(const std::shared_ptr<IncomingCall>& stream, const StreamHello& hello);
   void OnMessages(NodeId from, std::vector<consensus::GroupMessage> messages);
   // Called once when an admitted stream ends.
-  void OnBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from);
+  void OnStreamBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from);
 
   SnapshotReceiver* snapshots() const { return snapshots_in_.get(); }
   size_t message_bytes_max() const { return options_.link.queue.message_bytes_max; }
@@ -86,7 +86,7 @@ class RaftTransport final : public consensus::Transport {
   // Returns the link to `node`, creating it if needed. Returns null after Stop.
   std::shared_ptr<PeerLink> LinkTo(NodeId node);
   // Periodically connects to nodes added to the directory and disconnects from removed ones.
-  void FollowDirectory();
+  void SyncWithDirectory();
   void Disconnect(NodeId node);
   void CleanUpSnapshots();
 
@@ -105,7 +105,7 @@ class RaftTransport final : public consensus::Transport {
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::map<NodeId, std::shared_ptr<PeerLink>> links_ ABSL_GUARDED_BY(mutex_);
   std::map<std::shared_ptr<IncomingCall>, NodeId> incoming_ ABSL_GUARDED_BY(mutex_);
-  LogThrottle refusals_ ABSL_GUARDED_BY(mutex_);
+  LogThrottle rejection_log_throttle_ ABSL_GUARDED_BY(mutex_);
 
   // The last directory version processed. Accessed only by the message loop.
   uint64_t directory_version_ = 0;

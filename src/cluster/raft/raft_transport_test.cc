@@ -38,8 +38,8 @@ class RaftTransportTest : public ::testing::Test {
   void StartBoth() {
     one_.Start();
     two_.Start();
-    one_.Reach(&two_);
-    two_.Reach(&one_);
+    one_.WaitUntilConnectedTo(&two_);
+    two_.WaitUntilConnectedTo(&one_);
   }
 
   TestProcess one_{1};
@@ -92,13 +92,13 @@ TEST_F(RaftTransportTest, CrashedPeerIsReportedOnceAndReconnectedAfterRestart) {
   const std::string address = two_.address();
   two_.Stop();
   EXPECT_EQ(one_.receiver.WaitForLoss(kTwo), 1);
-  one_.Send(2, {"to nobody"});
+  one_.Send(2, {"dropped"});
 
   TestProcess restarted(2, address);
   restarted.directory.Update({one_.Info(), restarted.Info()});
   restarted.Start();
-  one_.Reach(&restarted);
-  restarted.Reach(&one_);
+  one_.WaitUntilConnectedTo(&restarted);
+  restarted.WaitUntilConnectedTo(&one_);
   EXPECT_EQ(one_.receiver.loss_count(kTwo), 1);
 }
 
@@ -107,11 +107,11 @@ TEST_F(RaftTransportTest, BrokenStreamInEitherDirectionReportsLoss) {
   to_two_.Break();
   one_.receiver.WaitForLoss(kTwo);
   two_.receiver.WaitForLoss(kOne);
-  one_.Reach(&two_);
+  one_.WaitUntilConnectedTo(&two_);
   to_one_.Break();
   one_.receiver.WaitForLoss(kTwo, 2);
   two_.receiver.WaitForLoss(kOne, 2);
-  two_.Reach(&one_);
+  two_.WaitUntilConnectedTo(&one_);
 }
 
 TEST_F(RaftTransportTest, UnresponsivePeerIsReportedLost) {
@@ -121,7 +121,7 @@ TEST_F(RaftTransportTest, UnresponsivePeerIsReportedLost) {
   to_two_.Stall();
   one_.receiver.WaitForLoss(kTwo);
   to_two_.Unstall();
-  one_.Reach(&two_);
+  one_.WaitUntilConnectedTo(&two_);
 }
 
 // There may be no other node left that could report the new address.
@@ -131,7 +131,7 @@ TEST_F(RaftTransportTest, LearnsPeerAddressFromIncomingStream) {
   two_.directory.Set(one_.Info());
   one_.Start();
   two_.Start();
-  one_.Reach(&two_);
+  one_.WaitUntilConnectedTo(&two_);
   EXPECT_EQ(one_.directory.Find(kTwo)->addresses.internal, two_.address());
 }
 
@@ -148,17 +148,17 @@ TEST_F(RaftTransportTest, RemovedNodeIsDisconnectedAndRejected) {
 }
 
 // Tests the errors for streams from a node with the wrong identity or version.
-class RefusalTest : public RaftTransportTest {
+class HandshakeRejectionTest : public RaftTransportTest {
  protected:
-  void ExpectRefused(const char* cause) {
-    one_.options.link.refused_delay = hours(1);
+  void ExpectRejected(const char* cause) {
+    one_.options.link.retry_delay_after_rejection = hours(1);
     one_.options.link.reconnect_delay = milliseconds(0);
     one_.Start();
     two_.Start();
     // Check only the direction from node 1 to node 2. The reverse streams are validated separately.
     const Status status = two_.transport->Check(HelloTo(two_.Info(), one_.options.self));
     EXPECT_THAT(std::string(status.message()), HasSubstr(cause));
-    EXPECT_TRUE(IsRefusal(status));
+    EXPECT_TRUE(IsRejection(status));
     while (to_two_.connection_count() == 0) one_.Send(2, {"x"});
     for (int i = 0; i < 20; ++i) {
       one_.Send(2, {"x"});
@@ -169,15 +169,15 @@ class RefusalTest : public RaftTransportTest {
   }
 };
 
-TEST_F(RefusalTest, RejectsDifferentCluster) {
+TEST_F(HandshakeRejectionTest, RejectsDifferentCluster) {
   one_.options.self.cluster_id = "other";
-  ExpectRefused(
+  ExpectRejected(
       "node 1 (store 0000000000000065) of cluster 'other' called node 2 (store 0000000000000066) "
       "of "
       "cluster 'cluster'");
 }
 
-TEST_F(RefusalTest, RejectsStreamAddressedToDifferentStore) {
+TEST_F(HandshakeRejectionTest, RejectsStreamAddressedToDifferentStore) {
   NodeInfo two = two_.Info(to_two_.address());
   two.store = StoreId(7);
   one_.directory.Set(two);
@@ -189,25 +189,25 @@ TEST_F(RefusalTest, RejectsStreamAddressedToDifferentStore) {
           "called node 2 (store 0000000000000007), but found node 2 (store 0000000000000066)"));
 }
 
-TEST_F(RefusalTest, RejectsKnownNodeWithNewStoreId) {
+TEST_F(HandshakeRejectionTest, RejectsKnownNodeWithNewStoreId) {
   one_.options.self.id.store = StoreId(8);
-  ExpectRefused("which knows the node as node 1 (store 0000000000000065)");
+  ExpectRejected("that node id is registered as node 1 (store 0000000000000065)");
 }
 
-TEST_F(RefusalTest, RejectsNodeWithoutACommonVersion) {
+TEST_F(HandshakeRejectionTest, RejectsNodeWithoutACommonVersion) {
   one_.options.self.versions = {5, 6};
   two_.options.self.versions = {3, 4};
-  ExpectRefused("supports cluster versions 5-6, but node 2 (store 0000000000000066) supports 3-4");
+  ExpectRejected("supports cluster versions 5-6, but node 2 (store 0000000000000066) supports 3-4");
 }
 
-TEST_F(RefusalTest, RejectsNodeThatDoesNotSupportTheClusterVersion) {
+TEST_F(HandshakeRejectionTest, RejectsNodeThatDoesNotSupportTheClusterVersion) {
   one_.options.self.versions = {1, 1};
   two_.options.self.versions = {1, 2};
   two_.directory.set_cluster_version(2);
-  ExpectRefused("the cluster is at version 2, but node 1 (store 0000000000000065) supports 1");
+  ExpectRejected("the cluster is at version 2, but node 1 (store 0000000000000065) supports 1");
 }
 
-TEST_F(RefusalTest, AcceptsNodeWithAnOverlappingVersionRange) {
+TEST_F(HandshakeRejectionTest, AcceptsNodeWithAnOverlappingVersionRange) {
   one_.options.self.versions = {1, 2};
   two_.options.self.versions = {2, 3};
   two_.directory.set_cluster_version(2);
@@ -215,15 +215,15 @@ TEST_F(RefusalTest, AcceptsNodeWithAnOverlappingVersionRange) {
   EXPECT_TRUE(two_.transport->Check(HelloTo(two_.Info(), one_.options.self)).ok());
 }
 
-TEST_F(RefusalTest, RejectsOversizedAddress) {
+TEST_F(HandshakeRejectionTest, RejectsOversizedAddress) {
   two_.Start();
   StreamHello hello = HelloTo(two_.Info(), one_.options.self);
   hello.address.assign(301, 'x');
   EXPECT_THAT(std::string(two_.transport->Check(hello).message()), HasSubstr("301 bytes"));
 }
 
-// Sends input that a Vectron node never produces.
-class HostileStreamTest : public RaftTransportTest {
+// Sends malformed input, which a Vectron node never produces.
+class MalformedStreamTest : public RaftTransportTest {
  protected:
   // Sends `messages` on a new stream and returns its final status.
   Status Call(std::string_view method, std::vector<std::string> messages) {
@@ -257,10 +257,10 @@ class HostileStreamTest : public RaftTransportTest {
     return end.ok() ? net::FromGrpcStatus(end->status) : end.status();
   }
 
-  const std::unique_ptr<net::ClientLoop> loop_ = *net::ClientLoop::Start({.name = "hostile"});
+  const std::unique_ptr<net::ClientLoop> loop_ = *net::ClientLoop::Start({.name = "malformed"});
 };
 
-TEST_F(HostileStreamTest, EndsStreamWithError) {
+TEST_F(MalformedStreamTest, EndsStreamWithError) {
   two_.Start();
   const std::string hello = Encode(HelloTo(two_.Info(), one_.options.self));
   const std::string_view kMessages = "/vectron.peer.Raft/Messages";

@@ -11,7 +11,7 @@ namespace vectron::cluster {
 namespace {
 
 // Number of completed transfers to remember, in case a sender missed the final status and retries.
-constexpr size_t kCompleteMax = 256;
+constexpr size_t kCompletedTransfersMax = 256;
 
 void RemoveSnapshotDir(const std::string& dir) {
   std::error_code error;
@@ -52,8 +52,8 @@ StatusOr<SnapshotWriter> SnapshotReceiver::Accept(const SnapshotOffer& offer) {
                      fmt::format("already receiving {} snapshots", options_.concurrent_max));
   }
   VECTRON_ASSIGN_OR_RETURN(const std::string dir,
-                           delivery_.Offer(offer.hello.from.node, offer.message.group, offer.name,
-                                           TotalBytes(offer.files)));
+                           delivery_.OfferSnapshot(offer.hello.from.node, offer.message.group,
+                                                   offer.name, TotalBytes(offer.files)));
   // Discard any earlier transfer into the same directory. The sender has abandoned it.
   std::erase_if(transfers_, [&](const auto& entry) {
     const std::shared_ptr<IncomingTransfer>& other = entry.second;
@@ -94,7 +94,7 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
   }
   transfers_.erase(key);
   complete_.push_back(key);
-  if (complete_.size() > kCompleteMax) complete_.pop_front();
+  if (complete_.size() > kCompletedTransfersMax) complete_.pop_front();
   return true;
 }
 

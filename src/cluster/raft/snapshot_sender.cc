@@ -38,16 +38,16 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
       MutexLock lock(mutex_);
       progressed_at_ = SystemClock().Now();
     }
-    const bool runs = environment_.files->TrySubmit([self = shared_from_this()] {
+    const bool submitted = environment_.files->TrySubmit([self = shared_from_this()] {
       StatusOr<std::vector<SnapshotFile>> files = ListSnapshot(self->snapshot_.dir);
       if (!files.ok()) return self->End(files.status());
       self->reader_.emplace(self->snapshot_.dir, *std::move(files));
       self->environment_.loop->Post([self] {
         self->Dial();
-        self->Watch();
+        self->CheckProgress();
       });
     });
-    if (!runs) End(ShuttingDown());
+    if (!submitted) End(ShuttingDown());
   }
 
   // Ends the transfer and invokes its callback. Later calls do nothing.
@@ -70,14 +70,14 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
   StatusOr<std::shared_ptr<net::ClientChannel>> ChannelTo(const NodeInfo& peer)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void DialLater();
-  void Watch();
+  void CheckProgress();
   // Called when the receiver reports the offset to resume from.
   void OnProgress(const std::shared_ptr<Stream>& stream, uint64_t position);
   void OnEnd(const Stream* stream, const net::CallEnd& end);
 
   // Reads the next chunk and passes it to the stream when the rate limit allows.
   void ReadNext(const std::shared_ptr<Stream>& stream, std::optional<uint64_t> position);
-  void Offer(const std::shared_ptr<Stream>& stream, const SnapshotChunk& chunk);
+  void QueueChunk(const std::shared_ptr<Stream>& stream, const SnapshotChunk& chunk);
   bool IsCurrent(const Stream* stream) {
     MutexLock lock(mutex_);
     return !has_ended_ && stream_.get() == stream;
@@ -173,7 +173,7 @@ void SnapshotSender::Transfer::DialLater() {
 }
 
 // A periodic check that fails the transfer if it has stalled for any reason.
-void SnapshotSender::Transfer::Watch() {
+void SnapshotSender::Transfer::CheckProgress() {
   bool is_stuck = false;
   {
     MutexLock lock(mutex_);
@@ -186,7 +186,7 @@ void SnapshotSender::Transfer::Watch() {
                                      to_.value(), options_.progress_timeout.count() / 1'000)));
   }
   environment_.loop->PostAfter(options_.progress_timeout / 8,
-                               [self = shared_from_this()] { self->Watch(); });
+                               [self = shared_from_this()] { self->CheckProgress(); });
 }
 
 void SnapshotSender::Transfer::OnProgress(const std::shared_ptr<Stream>& stream,
@@ -203,28 +203,29 @@ void SnapshotSender::Transfer::OnEnd(const Stream* stream, const net::CallEnd& e
     chunk_.reset();
   }
   const Status status = net::FromGrpcStatus(end.status);
-  const bool is_final = status.ok() || IsRefusal(status) || ReasonOf(status) == Reason::kDiskFull;
+  const bool is_final = status.ok() || IsRejection(status) || ReasonOf(status) == Reason::kDiskFull;
   if (is_final) return End(status);
   DialLater();
 }
 
 void SnapshotSender::Transfer::ReadNext(const std::shared_ptr<Stream>& stream,
                                         std::optional<uint64_t> position) {
-  const bool runs = environment_.files->TrySubmit([self = shared_from_this(), stream, position] {
-    if (!self->IsCurrent(stream.get())) return;
-    if (position.has_value()) self->reader_->SeekTo(*position);
-    StatusOr<SnapshotChunk> chunk = self->reader_->Next(self->options_.chunk_bytes);
-    if (!chunk.ok()) return self->End(chunk.status());
-    const Duration delay = self->sender_.Reserve(chunk->bytes.size());
-    if (delay <= Duration::zero()) return self->Offer(stream, *chunk);
-    self->environment_.loop->PostAfter(
-        delay, [self, stream, chunk = *std::move(chunk)] { self->Offer(stream, chunk); });
-  });
-  if (!runs) End(ShuttingDown());
+  const bool submitted =
+      environment_.files->TrySubmit([self = shared_from_this(), stream, position] {
+        if (!self->IsCurrent(stream.get())) return;
+        if (position.has_value()) self->reader_->SeekTo(*position);
+        StatusOr<SnapshotChunk> chunk = self->reader_->Next(self->options_.chunk_bytes);
+        if (!chunk.ok()) return self->End(chunk.status());
+        const Duration delay = self->sender_.Reserve(chunk->bytes.size());
+        if (delay <= Duration::zero()) return self->QueueChunk(stream, *chunk);
+        self->environment_.loop->PostAfter(
+            delay, [self, stream, chunk = *std::move(chunk)] { self->QueueChunk(stream, chunk); });
+      });
+  if (!submitted) End(ShuttingDown());
 }
 
-void SnapshotSender::Transfer::Offer(const std::shared_ptr<Stream>& stream,
-                                     const SnapshotChunk& chunk) {
+void SnapshotSender::Transfer::QueueChunk(const std::shared_ptr<Stream>& stream,
+                                          const SnapshotChunk& chunk) {
   std::string message = Encode(chunk);
   {
     MutexLock lock(mutex_);
@@ -258,20 +259,20 @@ SnapshotSender::~SnapshotSender() { Stop(); }
 
 void SnapshotSender::Send(NodeId to, consensus::SnapshotTransfer snapshot, Done done) {
   auto transfer = std::make_shared<Transfer>(this, to, std::move(snapshot), std::move(done));
-  Status refusal;
+  Status rejection;
   {
     MutexLock lock(mutex_);
     if (is_stopped_) {
-      refusal = ShuttingDown();
+      rejection = ShuttingDown();
     } else if (waiting_.size() >= options_.waiting_max) {
-      refusal =
+      rejection =
           MakeError(Reason::kOverloaded,
                     fmt::format("{} snapshots are already queued for sending", waiting_.size()));
     } else {
       waiting_.push_back(transfer);
     }
   }
-  if (!refusal.ok()) return transfer->End(refusal);
+  if (!rejection.ok()) return transfer->End(rejection);
   StartWaiting();
 }
 
@@ -325,8 +326,8 @@ Duration SnapshotSender::Reserve(size_t bytes) {
                                            static_cast<double>(options_.bytes_per_second));
   const TimePoint now = SystemClock().Now();
   MutexLock lock(mutex_);
-  const TimePoint begin = std::max(now, free_at_);
-  free_at_ = begin + std::chrono::duration_cast<Duration>(time);
+  const TimePoint begin = std::max(now, next_send_at_);
+  next_send_at_ = begin + std::chrono::duration_cast<Duration>(time);
   return begin - now;
 }
 

@@ -73,7 +73,7 @@ class SnapshotSender {
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::deque<std::shared_ptr<Transfer>> waiting_ ABSL_GUARDED_BY(mutex_);
   std::set<std::shared_ptr<Transfer>> running_ ABSL_GUARDED_BY(mutex_);
-  TimePoint free_at_ ABSL_GUARDED_BY(mutex_);  // When the rate limit allows the next chunk.
+  TimePoint next_send_at_ ABSL_GUARDED_BY(mutex_);  // When the rate limit allows the next chunk.
 };
 
 }  // namespace vectron::cluster

@@ -96,7 +96,7 @@ TEST_F(SnapshotTransferTest, RespectsRateLimit) {
 }
 
 TEST_F(SnapshotTransferTest, ReportsHostRejectionToSender) {
-  two_.receiver.refusal = MakeError(Reason::kDiskFull, "not enough free space");
+  two_.receiver.rejection = MakeError(Reason::kDiskFull, "not enough free space");
   Start();
   const Status status = Send(dir_);
   EXPECT_EQ(ReasonOf(status), Reason::kDiskFull);

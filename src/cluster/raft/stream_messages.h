@@ -36,6 +36,7 @@ struct StreamHelloAck {};
 // A batch of Raft messages. A message that is too large for one frame is split into fragments, at
 // most one per frame, so that urgent messages can be interleaved with them.
 struct MessageFrame {
+  // One fragment of a large message.
   struct Part {
     GroupId group;
     std::string bytes;

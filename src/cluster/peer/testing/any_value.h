@@ -102,7 +102,7 @@ class ValueFiller {
     const char* const kPaths[] = {"a", "a.b[]", "\"first name\"[3].c"};
     *path = *PayloadPath::Parse(kPaths[random_.Below(std::size(kPaths))]);
   }
-  // Produces the form of a point in a write. See EncodeWriteOp.
+  // Produces a point that is valid in a write. See EncodeWriteOp.
   void Fill(Point* point) {
     FillFields(point);
     for (NamedVector& vector : point->vectors) {

@@ -27,11 +27,11 @@ class RecordingReceiver final : public consensus::TransportReceiver {
     for (auto& message : messages) messages_[from].push_back(std::move(message));
     changed_.NotifyAll();
   }
-  // Returns a path under `dir`, or `refusal` if that is an error.
+  // Returns a path under `dir`, or `rejection` if that is an error.
   StatusOr<std::string> OnSnapshotOffered(NodeId from, GroupId, const std::string& name,
                                           uint64_t) override {
     MutexLock lock(mutex_);
-    if (!refusal.ok()) return refusal;
+    if (!rejection.ok()) return rejection;
     return fmt::format("{}/{}-{}", dir, from.value(), name);
   }
   void OnSnapshot(NodeId from, consensus::SnapshotTransfer transfer) override {
@@ -81,7 +81,7 @@ class RecordingReceiver final : public consensus::TransportReceiver {
 
   // Set these before anything is received.
   std::string dir;
-  Status refusal;
+  Status rejection;
 
  private:
   Mutex mutex_;
@@ -138,17 +138,17 @@ class TestProcess {
   }
   // Sends messages until one arrives at `other`, which shows that the stream is established. None
   // of them is still in flight on return.
-  void Reach(TestProcess* other) {
+  void WaitUntilConnectedTo(TestProcess* other) {
     const NodeId self = options.self.id.node;
     const uint64_t to = other->options.self.id.node.value();
     const size_t before = other->receiver.WaitForMessages(self, 0).size();
     size_t count = before;
     for (; count == before; count = other->receiver.WaitForMessages(self, 0).size()) {
-      Send(to, {"reach"});
+      Send(to, {"probe"});
       SleepUntil(SystemClock().Now() + std::chrono::milliseconds(1));
     }
-    Send(to, {"reached"});
-    while (other->receiver.WaitForMessages(self, count).back().bytes != "reached") ++count;
+    Send(to, {"last probe"});
+    while (other->receiver.WaitForMessages(self, count).back().bytes != "last probe") ++count;
   }
 
   cluster::RaftTransportOptions options;  // May be modified before Start.
