@@ -97,7 +97,7 @@ def measure(args, directory):
         try:
             empty_bytes = server.start().memory_bytes("RssAnon")
             result["load_s"] = load(server, args, directory)
-            # Compaction writes a checkpoint and truncates the Raft log, as on an older server.
+            # Compact to reach the steady state: a checkpoint and a truncated Raft log.
             server.client("admin", "compact", "--collection", "bench", timeout_s=TIMEOUT_S)
             server.stop(TIMEOUT_S)
             result["disk_bytes"] = sum(path.stat().st_blocks * 512 for path in files_in(data))
