@@ -17,7 +17,7 @@ constexpr std::chrono::milliseconds kFailoverStep{12};
 constexpr std::chrono::milliseconds kFailoverRetry{10};
 // Minimum wait after a new term starts, so that voters can persist their votes. Starting another
 // term too early would invalidate those votes. The wait doubles each time it proves too short.
-constexpr std::chrono::milliseconds kVoteTime{50};
+constexpr std::chrono::milliseconds kVoteWait{50};
 
 uint64_t Hash(GroupId group, ReplicaId replica) {
   return Random(group.value() * 0x9e3779b97f4a7c15u + replica.value()).Next();
@@ -40,7 +40,7 @@ Status ElectionTimer::CampaignSoon(Duration delay, TimePoint now) {
   campaign_at_ = now + delay;
   campaign_until_ = now + election_max_;
   campaign_term_ = node_->GetStatus().term;
-  vote_time_ = kVoteTime;
+  vote_wait_ = kVoteWait;
   return CampaignIfDue(now);
 }
 
@@ -61,8 +61,8 @@ Status ElectionTimer::CampaignIfDue(TimePoint now) {
     return time + Duration(random.Below(static_cast<uint64_t>(time.count())));
   };
   if (std::exchange(campaign_term_, status.term) != status.term) {
-    campaign_at_ = now + with_jitter(vote_time_);
-    vote_time_ *= 2;
+    campaign_at_ = now + with_jitter(vote_wait_);
+    vote_wait_ *= 2;
   }
   if (*campaign_at_ > now) return OkStatus();
   const Status campaigned = node_->Campaign();
@@ -80,7 +80,8 @@ bool ElectionTimer::IsCongested() const {
 }
 
 // Skipping ticks extends both a follower's election timeout and the period of the leader's quorum
-// check (Raft thesis section 6.2). Heartbeats keep their pace, because other links may be clear.
+// check (Raft thesis section 6.2). Heartbeats are still sent at the normal interval, because other
+// links may not be congested.
 Status ElectionTimer::Tick() {
   if (!IsCongested()) return node_->Tick();
   if (++congested_ticks_ % heartbeat_ticks_ == 0)

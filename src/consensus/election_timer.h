@@ -63,7 +63,7 @@ class ElectionTimer {
   std::optional<TimePoint> campaign_at_;  // Empty if no campaign is scheduled.
   TimePoint campaign_until_;
   Term campaign_term_;  // Term seen at the last campaign check.
-  Duration vote_time_{};
+  Duration vote_wait_{};
   size_t congested_ticks_ = 0;
 };
 

@@ -9,7 +9,8 @@
 namespace vectron::consensus {
 namespace {
 
-// A silent peer is pinged on the second tick, so a response after this many ticks is late.
+// A peer that sends nothing is pinged on the second tick, so a response after this many ticks is
+// late.
 constexpr int kLateTicks = 4;
 
 }  // namespace
@@ -106,7 +107,7 @@ std::map<NodeId, TimePoint> FailureDetector::UnreachableSince() const {
   return unreachable;
 }
 
-void FailureDetector::OnPressureMessage(NodeId peer, std::string_view message) {
+void FailureDetector::OnStatusMessage(NodeId peer, std::string_view message) {
   MutexLock lock(mutex_);
   const auto it = peers_.find(peer);
   if (it == peers_.end()) return;

@@ -20,9 +20,9 @@ namespace vectron::consensus {
 // Also tracks the memory and disk pressure that peers report.
 //
 // A link is congested for a few seconds after it carried part of a large message, or after a
-// message arrived late. Queueing and TCP retransmissions can silence such a link for longer than an
+// message arrived late. Queueing and TCP retransmissions can stall such a link for longer than an
 // election timeout, so all timeouts that concern the peer are kCongestionFactor times longer. The
-// host that observes or expects congestion tells its peer.
+// host that detects or expects congestion notifies its peer.
 //
 // Thread-safe. Time is counted in ticks, so a process that was paused handles its backlog of
 // messages before it suspects any peer.
@@ -31,7 +31,7 @@ class FailureDetector {
   // Probe messages exchanged between hosts.
   static constexpr std::string_view kPing = "?";
   static constexpr std::string_view kPong = "!";
-  // Tells the peer that the link between the two hosts is congested.
+  // Notifies the peer that the link between the two hosts is congested.
   static constexpr std::string_view kCongested = "c";
   static constexpr int kCongestionFactor = 4;
 
@@ -89,7 +89,7 @@ class FailureDetector {
   // Sent while a write to the host's log hangs. Expires like PressureMessage.
   static constexpr std::string_view kDiskStalled = "s";
   // Records a message about memory, disk or congestion. Ignores other messages.
-  void OnPressureMessage(NodeId peer, std::string_view message);
+  void OnStatusMessage(NodeId peer, std::string_view message);
   MemoryPressure PressureOf(NodeId peer) const;
   // Returns false if `peer` has recently reported that it lacks the memory to add `bytes`.
   bool CanGrow(NodeId peer, uint64_t bytes) const;
@@ -120,7 +120,7 @@ class FailureDetector {
     int growth_ticks = 0;  // Ticks until `growth_bytes_left` expires.
   };
 
-  // Outlasts the extended timeout.
+  // How long a link counts as congested. Longer than the extended timeout.
   int CongestedTicks() const { return 2 * kCongestionFactor * options_.missed_ticks_max; }
 
   const Options options_;

@@ -23,9 +23,9 @@ class FailureDetectorTest : public ::testing::Test {
   TimePoint now_;
 };
 
-TEST_F(FailureDetectorTest, APeerLimitsGrowthToTheMemoryThatItRecentlyReported) {
+TEST_F(FailureDetectorTest, ReportedFreeMemoryLimitsGrowthUntilItExpires) {
   EXPECT_TRUE(detector_.CanGrow(kPeer, 1'000));
-  detector_.OnPressureMessage(kPeer, FailureDetector::GrowthMessage(1'000));
+  detector_.OnStatusMessage(kPeer, FailureDetector::GrowthMessage(1'000));
   EXPECT_TRUE(detector_.CanGrow(kPeer, 999));
   EXPECT_FALSE(detector_.CanGrow(kPeer, 1'000));
   for (int i = 0; i < 9; ++i) NextTick();
@@ -69,7 +69,7 @@ TEST_F(FailureDetectorTest, BrokenConnectionMarksPeerUnreachableImmediately) {
   EXPECT_TRUE(detector_.OnMessageReceived(kPeer));
 }
 
-TEST_F(FailureDetectorTest, CongestedPeerIsToldAndGetsALongerTimeout) {
+TEST_F(FailureDetectorTest, CongestedPeerIsNotifiedAndGetsALongerTimeout) {
   detector_.OnPartialMessage(kPeer);
   EXPECT_THAT(NextTick().congested, ElementsAre(kPeer));
   for (int i = 1; i < 3 * FailureDetector::kCongestionFactor; ++i) {
@@ -81,7 +81,7 @@ TEST_F(FailureDetectorTest, CongestedPeerIsToldAndGetsALongerTimeout) {
 }
 
 TEST_F(FailureDetectorTest, ReportedCongestionIsNotEchoedAndExpires) {
-  detector_.OnPressureMessage(kPeer, FailureDetector::kCongested);
+  detector_.OnStatusMessage(kPeer, FailureDetector::kCongested);
   EXPECT_TRUE(detector_.IsCongested(kPeer));
   for (int i = 0; i < 30; ++i) {
     EXPECT_THAT(NextTick().congested, IsEmpty());
@@ -90,7 +90,7 @@ TEST_F(FailureDetectorTest, ReportedCongestionIsNotEchoedAndExpires) {
   EXPECT_FALSE(detector_.IsCongested(kPeer));
 }
 
-TEST_F(FailureDetectorTest, LateMessageShowsCongestion) {
+TEST_F(FailureDetectorTest, LateMessageIndicatesCongestion) {
   FailureDetector detector(FailureDetector::Options{kInterval, 6});
   detector.Watch({kPeer});
   for (int i = 0; i < 5; ++i) detector.Tick(now_ += kInterval);

@@ -31,8 +31,9 @@ Status GroupPeers::NotLeaderError(const RawNode::Status& status) const {
 
 // Entries committed without a follower were never checked against its memory limit, so replication
 // to a lagging follower under memory pressure is paused. An up-to-date follower still receives
-// entries: they are deletes, which it needs and for which the quorum may need it. A follower whose
-// pressure is not critical may use its headroom to close a small gap.
+// entries. Under memory pressure these are only deletes, which free its memory and may need its
+// acknowledgment to commit. A follower whose pressure is not critical may use its headroom to close
+// a small gap.
 bool GroupPeers::IsCatchUpPaused(ReplicaId follower) const {
   constexpr uint64_t kSmallGapBytes = 16 << 20;
   const MemoryPressure pressure = detector_->PressureOf(NodeOf(follower));
@@ -50,8 +51,8 @@ bool GroupPeers::IsCatchUpPaused(ReplicaId follower) const {
 
 // A lagging voter would block all writes as soon as another voter fails.
 bool GroupPeers::HaveCaughtUp(const std::vector<ReplicaId>& voters) const {
-  // The caller may not know yet which nodes are down. A change that needs them for a quorum could
-  // not be undone.
+  // The caller may not know yet which nodes are down. If the new quorum needed one of them, the
+  // group could not commit anything, including a change that reverts this one.
   const auto reachable = std::count_if(voters.begin(), voters.end(),
                                        [&](ReplicaId voter) { return !IsUnreachable(voter); });
   if (2 * reachable <= std::ssize(voters)) return false;

@@ -31,7 +31,7 @@ struct GroupServices {
   Executor* reads = nullptr;      // Reads the log for lagging followers.
   Executor* snapshots = nullptr;  // Saves snapshots, which can take a long time.
   SnapshotDirectories* snapshot_dirs = nullptr;
-  const FailureDetector* peers = nullptr;
+  const FailureDetector* failure_detector = nullptr;
   // Runs `action` on the group's step worker, unless the group has stopped.
   std::function<void(std::shared_ptr<Replica>, std::function<void(Group&, Round&)> action)> post;
   std::function<bool()> disk_full;

@@ -8,7 +8,8 @@
 namespace vectron::consensus {
 namespace {
 
-// Heartbeat intervals within which a leader that is not hibernated should have been heard from.
+// A replica without a leader sends its first wake-up message after this many heartbeat intervals. A
+// leader that is not hibernated would have sent a heartbeat by then.
 constexpr int kLeaderlessHeartbeats = 2;
 // Maximum interval between the wake-up messages of a leaderless replica.
 constexpr std::chrono::seconds kWakeIntervalMax{5};

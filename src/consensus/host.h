@@ -97,7 +97,7 @@ struct GroupStatus {
   bool is_removed = false;
   // A log write has been pending for seconds. The other replicas continue without this one.
   bool is_stalled = false;
-  // This follower has not applied entries that it has known to be committed for some time. Other
+  // This follower is slow to apply committed entries (see ApplyLagTracker). Other
   // replicas can serve reads sooner.
   bool is_behind = false;
   // If not OK, the error that stopped the group, such as a corrupt log.
@@ -123,7 +123,7 @@ struct HostOptions {
   uint64_t seed = 0;                            // Seed for election timeouts.
   size_t inflight_bytes_max = 256 << 20;        // Limit on unapplied proposals, across all groups.
   size_t command_bytes_max = 96 << 20;          // Size limit of one proposal.
-  // A group's log size above which its state machine is asked to flush.
+  // A group's log size above which its state machine is flushed.
   uint64_t log_bytes_flush = 512ull << 20;
   uint64_t log_entries_flush = 1 << 20;   // The same limit, in entries.
   uint64_t log_segment_bytes = 64 << 20;  // Size of one log segment file.
@@ -195,7 +195,7 @@ class Host {
   // Obtains a read index for a linearizable read (Raft thesis section 6.4). Works on any replica.
   // Calls `done` with the index once every entry committed before the call is applied locally.
   // Errors: DEADLINE_EXCEEDED, or UNAVAILABLE, which is returned before the deadline if another
-  // replica may do better.
+  // replica may be able to serve the read.
   virtual void ReadIndex(GroupId group, Deadline deadline, Callback<LogIndex> done) = 0;
 
   // Non-blocking ReadIndex, the fast path for searches. Succeeds only on a leader that is the sole

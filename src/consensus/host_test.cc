@@ -315,7 +315,8 @@ TEST_F(HostTest, NoWriteFollowsGroupDestroyRecord) {
     auto machine = std::make_shared<TestMachine>(dir_.Join("machine" + std::to_string(id)));
     ASSERT_TRUE(host_->StartGroup(options, std::move(machine)).ok());
   };
-  // Background load lengthens the rounds in which groups are removed.
+  // Keep other groups busy. Step worker rounds then take longer, which makes it more likely that a
+  // group is destroyed while its last writes are still pending.
   std::atomic<bool> stop{false};
   for (uint64_t id = 1; id <= kBusyCount; ++id) start(id);
   std::thread load([&] {

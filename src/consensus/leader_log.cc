@@ -8,7 +8,7 @@
 
 namespace vectron::consensus {
 
-void LeaderLog::Add(const LeaderChange& change, TimePoint now) {
+void ElectionLogger::Add(const LeaderChange& change, TimePoint now) {
   Tick(now);
   if (change_count_++ == 0) period_end_ = now + kPeriod;
   std::string line = fmt::format("group {}: this node became the leader in term {}",
@@ -21,7 +21,7 @@ void LeaderLog::Add(const LeaderChange& change, TimePoint now) {
   }
 }
 
-void LeaderLog::Tick(TimePoint now) {
+void ElectionLogger::Tick(TimePoint now) {
   if (now < period_end_) return;
   if (change_count_ > kLinesPerPeriod) {
     VECTRON_LOG_INFO("this node won {} leader elections within {} s; --log-level=debug lists all",

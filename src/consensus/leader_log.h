@@ -12,13 +12,13 @@ namespace vectron::consensus {
 struct LeaderChange {
   GroupId group;
   Term term;
-  NodeId previous;  // The last leader that the replica knew, or 0 if it knew none.
+  NodeId previous;  // The node of the previous leader, or 0 if unknown.
 };
 
-// Logs the groups that this node has come to lead. One failed node can cause thousands of changes,
+// Logs the leader elections that this node wins. One failed node can cause thousands of changes,
 // so only the first few of each period get a line at the info level. The others are logged at the
 // debug level, and counted in one line when the period ends. Not thread-safe.
-class LeaderLog {
+class ElectionLogger {
  public:
   static constexpr size_t kLinesPerPeriod = 20;
   static constexpr std::chrono::seconds kPeriod{10};

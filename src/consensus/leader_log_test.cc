@@ -15,13 +15,13 @@
 namespace vectron::consensus {
 namespace {
 
-class LeaderLogTest : public ::testing::Test {
+class ElectionLoggerTest : public ::testing::Test {
  protected:
-  LeaderLogTest() {
+  ElectionLoggerTest() {
     auto sink = std::make_shared<spdlog::sinks::ostream_sink_mt>(output_);
-    spdlog::set_default_logger(std::make_shared<spdlog::logger>("leader-log-test", sink));
+    spdlog::set_default_logger(std::make_shared<spdlog::logger>("election-logger-test", sink));
   }
-  ~LeaderLogTest() override { spdlog::set_default_logger(original_); }
+  ~ElectionLoggerTest() override { spdlog::set_default_logger(original_); }
 
   size_t LineCount() const {
     const std::string text = output_.str();
@@ -30,26 +30,26 @@ class LeaderLogTest : public ::testing::Test {
 
   const std::shared_ptr<spdlog::logger> original_ = spdlog::default_logger();
   std::ostringstream output_;
-  LeaderLog log_;
+  ElectionLogger logger_;
 };
 
-TEST_F(LeaderLogTest, SummarizesABurstAndThenLogsEachChangeAgain) {
+TEST_F(ElectionLoggerTest, SummarizesABurstAndThenLogsEachChangeAgain) {
   const TimePoint start;
   for (uint64_t group = 2; group < 3'002; ++group) {
-    log_.Add({GroupId(group), Term(2), NodeId(3)}, start);
-    log_.Tick(start);
+    logger_.Add({GroupId(group), Term(2), NodeId(3)}, start);
+    logger_.Tick(start);
   }
-  EXPECT_EQ(LineCount(), LeaderLog::kLinesPerPeriod);
-  log_.Add({kPlacementGroup, Term(5), NodeId()}, start);
+  EXPECT_EQ(LineCount(), ElectionLogger::kLinesPerPeriod);
+  logger_.Add({kPlacementGroup, Term(5), NodeId()}, start);
   EXPECT_THAT(output_.str(),
               ::testing::EndsWith("group 1: this node became the leader in term 5\n"));
 
-  const TimePoint later = start + LeaderLog::kPeriod;
-  log_.Tick(later);
+  const TimePoint later = start + ElectionLogger::kPeriod;
+  logger_.Tick(later);
   EXPECT_THAT(output_.str(), ::testing::HasSubstr("won 3001 leader elections"));
-  log_.Add({GroupId(7), Term(4), NodeId(2)}, later);
-  log_.Tick(later + LeaderLog::kPeriod);
-  EXPECT_EQ(LineCount(), LeaderLog::kLinesPerPeriod + 3);
+  logger_.Add({GroupId(7), Term(4), NodeId(2)}, later);
+  logger_.Tick(later + ElectionLogger::kPeriod);
+  EXPECT_EQ(LineCount(), ElectionLogger::kLinesPerPeriod + 3);
   EXPECT_THAT(output_.str(), ::testing::EndsWith(
                                  "group 7: this node became the leader in term 4, after node 2\n"));
 }

@@ -6,7 +6,7 @@
 namespace vectron::consensus {
 namespace {
 
-// A log below both thresholds is not worth a truncation record.
+// A log below both thresholds is not truncated.
 constexpr uint64_t kTruncateBytes = 256 << 10;
 constexpr uint64_t kTruncateEntries = 4096;
 // The log may grow this many times larger for an active follower than for an inactive one.
@@ -80,13 +80,13 @@ std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
 void LogTruncator::RequestFlushIfNeeded(const Plan& plan, TimePoint now) {
   const bool is_large =
       plan.bytes > LogBytesLimit() || plan.entries > services_->options->log_entries_flush;
-  const bool is_needed = services_->disk_full() && plan.bytes >= kTruncateBytes;
-  if (!is_large && !is_needed) return;
+  const bool must_free_space = services_->disk_full() && plan.bytes >= kTruncateBytes;
+  if (!is_large && !must_free_space) return;
   // A flush would free nothing if the log is large for another reason, such as a lagging follower
   // or many unapplied entries.
   const LogIndex applied = replica_->applied();
   if (applied <= plan.durable ||
-      (!is_needed && 4 * (applied.value() - plan.durable.value()) < plan.entries)) {
+      (!must_free_space && 4 * (applied.value() - plan.durable.value()) < plan.entries)) {
     return;
   }
   if (flush_requested_.has_value() && flush_requested_->first == plan.durable &&

@@ -16,7 +16,8 @@
 namespace vectron::consensus {
 
 // Keeps a group's log within its share of the node's budget. Decides how far the log can be
-// truncated, and asks the state machine to flush when that would allow more. The caller truncates.
+// truncated, and requests a state machine flush when that would allow further truncation. The
+// caller performs the truncation.
 //
 // Invariants:
 // - The truncation point never exceeds the state machine's durable index or the core's applied
@@ -28,7 +29,7 @@ namespace vectron::consensus {
 class LogTruncator {
  public:
   struct Plan {
-    std::optional<LogIndex> truncate_to;  // Empty if truncation is impossible or not worthwhile.
+    std::optional<LogIndex> truncate_to;  // Empty if the log cannot be truncated or is too small.
     // The log's size and the state machine's durable index when the plan was made.
     uint64_t bytes = 0;
     uint64_t entries = 0;

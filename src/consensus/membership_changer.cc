@@ -105,7 +105,7 @@ void MembershipChanger::Abort(const Status& error) {
 }
 
 void MembershipChanger::Expire(TimePoint now) {
-  if (change_.has_value() && WaitedTooLong(change_->since, change_->waiter->deadline(), now)) {
+  if (change_.has_value() && RequestTimedOut(change_->since, change_->waiter->deadline(), now)) {
     if (change_->index == LogIndex()) {
       change_->waiter->Complete(
           MakeError(Reason::kUnavailable,
@@ -116,8 +116,8 @@ void MembershipChanger::Expire(TimePoint now) {
       change_->waiter->Complete(
           MakeError(Reason::kOutcomeUnknown, "the membership may still change"));
     }
-    // Give up even if the entry was appended. It may be overwritten, with no later entry to reveal
-    // that.
+    // Drop the request even if its entry was appended. The entry may have been overwritten, and
+    // that is detected only when another entry is applied at its index.
     change_.reset();
   }
 }

@@ -9,7 +9,7 @@
 namespace vectron::consensus {
 
 // The memberships that a replica has applied, by log index. A snapshot must carry the membership at
-// its index, but the Raft core knows only the current one.
+// its index, but the Raft core keeps only the current one.
 //
 // Invariants:
 // - The history is never empty, and its indexes increase in the order in which they are recorded.

@@ -17,7 +17,7 @@ namespace vectron::consensus {
 
 // Tracks one replica's log writes that are not yet durable, and holds back the messages that depend
 // on them. Also defers hard state updates until the next write, because a change of only the commit
-// index is not worth a write of its own.
+// index does not need a write of its own.
 //
 // Invariants:
 // - Writes are ordered by Ready number, which is the order in which they become durable.

@@ -15,7 +15,7 @@
 namespace vectron::consensus {
 
 // The pending proposals of one replica. A proposal is first queued, then appended to the leader's
-// log, and is forgotten once its index is applied. The Applier responds to applied proposals.
+// log, and is removed once its index is applied. The Applier responds to applied proposals.
 //
 // Invariants:
 // - Queued proposals are in arrival order and are not in the log. An error for one of them means

@@ -256,7 +256,7 @@ absl::Status RawNode::Truncate(LogIndex index) {
   return core_->ToStatus(core_->node->truncate(index.value()));
 }
 
-bool RawNode::TakeSnapshotWanted() { return core_->node->take_snapshot_wanted(); }
+bool RawNode::TakeSnapshotRequest() { return core_->node->take_snapshot_request(); }
 
 absl::Status RawNode::OfferSnapshot(LogIndex index, const Membership& membership) {
   return core_->ToStatus(core_->node->offer_snapshot(index.value(), ToRust(membership),

@@ -173,7 +173,7 @@ class RawNode {
   absl::Status Truncate(LogIndex index);
 
   // Returns and clears the flag that a follower needs a snapshot and no suitable one is offered.
-  bool TakeSnapshotWanted();
+  bool TakeSnapshotRequest();
   // Makes a snapshot of the state at `index` available to followers that need one.
   absl::Status OfferSnapshot(LogIndex index, const Membership& membership);
   void WithdrawSnapshot();

@@ -10,13 +10,13 @@ constexpr std::chrono::seconds kLeaderWait{5};
 
 }  // namespace
 
-bool WaitedTooLong(TimePoint since, Deadline deadline, TimePoint now) {
+bool RequestTimedOut(TimePoint since, Deadline deadline, TimePoint now) {
   return deadline == kNoDeadline ? since + kLeaderWait <= now : deadline <= now;
 }
 
 bool LeaderWaitExpired(const RawNode& node, Duration election_max, TimePoint since,
                        Deadline deadline, TimePoint now) {
-  if (WaitedTooLong(since, deadline, now)) return true;
+  if (RequestTimedOut(since, deadline, now)) return true;
   if (now - since <= election_max) return false;
   // An election would have finished by now. This replica may be partitioned from the new leader.
   const RawNode::Status status = node.GetStatus();

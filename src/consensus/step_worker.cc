@@ -16,13 +16,13 @@ constexpr size_t kSmallMessageSlackBytes = 128 << 20;
 constexpr int kTicksPerRound = 2;
 // Hibernated groups are ticked once per this many ticks, to expire their waiters.
 constexpr int kHibernatedTickPeriod = 25;
-// A multi-shard request arrives as one post per shard. This thread has a higher priority than the
-// poster, so each post would otherwise cost its own round, packet and sync. Once two groups have
-// sent within this interval, the worker waits this long to batch the following posts.
+// A multi-shard request arrives as one Post call per shard. This thread has a higher priority than
+// the caller, so each call would otherwise cost its own round, packet and sync. Once two groups
+// have sent messages within this interval, the worker waits this long to batch the following calls.
 constexpr std::chrono::microseconds kBatchDelay{400};
-// The next exchange begins after this long even if responses are missing. This bounds what a slow
+// The next read batch starts after this long even if responses are missing. This bounds what a slow
 // or distant peer adds to the reads of other groups.
-constexpr std::chrono::milliseconds kExchangeWaitMax{2};
+constexpr std::chrono::milliseconds kReadBatchWaitMax{2};
 
 }  // namespace
 
@@ -77,12 +77,12 @@ void StepWorker::PostRead(std::shared_ptr<Replica> replica, WaiterPtr<LogIndex> 
   MutexLock lock(mutex_);
   if (closed_) return;
   inbox_.reads.push_back({std::move(replica), std::move(waiter)});
-  if (inbox_.reads.size() == 1 && !is_exchanging_) wake_.NotifyOne();
+  if (inbox_.reads.size() == 1 && !read_batch_in_flight_) wake_.NotifyOne();
 }
 
 void StepWorker::PostPeerLost(NodeId peer) {
   MutexLock lock(mutex_);
-  // A heartbeat sent before the crash would make followers believe that the leader is still alive.
+  // Drop the peer's queued messages. A heartbeat sent before its crash would delay the failover.
   size_t dropped_bytes = 0;
   std::erase_if(inbox_.items, [&](const Item& item) {
     if (item.from != peer) return false;
@@ -110,7 +110,7 @@ void StepWorker::Wake() {
 void StepWorker::WaitForWork(TimePoint until) {
   MutexLock lock(mutex_);
   if (std::exchange(is_burst_, false)) batch_delay_.WaitFor(mutex_, kBatchDelay);
-  while (inbox_.empty() && (inbox_.reads.empty() || is_exchanging_) && !wake_requested_) {
+  while (inbox_.empty() && (inbox_.reads.empty() || read_batch_in_flight_) && !wake_requested_) {
     const Duration left = std::min(wait_until_, until) - services_.clock->Now();
     if (left <= Duration::zero()) break;
     wake_.WaitFor(mutex_, left);
@@ -133,26 +133,26 @@ bool StepWorker::RunRound() {
   round.now = services_.clock->Now();
   Inbox inbox = TakeInbox();
   std::move(inbox.reads.begin(), inbox.reads.end(), std::back_inserter(waiting_reads_));
-  if (round.now >= exchange_deadline_) exchange_.clear();
-  const auto is_exchange_due = [this] { return exchange_.empty() && !waiting_reads_.empty(); };
+  if (round.now >= read_batch_deadline_) read_batch_.clear();
+  const auto is_read_batch_due = [this] { return read_batch_.empty() && !waiting_reads_.empty(); };
   const bool idle =
-      inbox.empty() && touched_.empty() && round.now < next_tick_ && !is_exchange_due();
+      inbox.empty() && dirty_groups_.empty() && round.now < next_tick_ && !is_read_batch_due();
   if (!idle) {
     Deliver(std::move(inbox), &round);
     TickIfDue(&round);
-    ProcessTouched(&round);
-    if (is_exchange_due()) BeginExchange(&round);
-    SendOut(std::move(round));
+    ProcessDirtyGroups(&round);
+    if (is_read_batch_due()) StartReadBatch(&round);
+    FlushRound(std::move(round));
     if (rounds_ != nullptr) rounds_->Increment();
   }
   MutexLock lock(mutex_);
   group_count_ = groups_.size();
-  wait_until_ = !touched_.empty() ? TimePoint()
+  wait_until_ = !dirty_groups_.empty() ? TimePoint()
                 : awake_groups_.empty()
                     ? next_tick_ + (kHibernatedTickPeriod - 1) * services_.options->tick
                     : next_tick_;
-  is_exchanging_ = !exchange_.empty();
-  if (is_exchanging_) wait_until_ = std::min(wait_until_, exchange_deadline_);
+  read_batch_in_flight_ = !read_batch_.empty();
+  if (read_batch_in_flight_) wait_until_ = std::min(wait_until_, read_batch_deadline_);
   return !idle;
 }
 
@@ -161,25 +161,25 @@ void StepWorker::Deliver(Inbox inbox, Round* round) {
     const GroupId id = added->replica()->group();
     Group& group = *(groups_[id] = std::move(added));
     group.Start(round);
-    touched_.insert(id);
+    dirty_groups_.insert(id);
   }
   for (const NodeId peer : inbox.lost_peers) {
     for (const auto& [id, group] : groups_) {
       group->OnPeerLost(peer, round);
-      touched_.insert(id);
+      dirty_groups_.insert(id);
     }
   }
   for (const NodeId peer : inbox.recovered_peers) {
     for (const auto& [id, group] : groups_) {
       group->OnPeerRecovered(peer, round);
-      touched_.insert(id);
+      dirty_groups_.insert(id);
     }
   }
   for (Item& item : inbox.items) {
     Group* const group = Find(item.replica);
     if (group == nullptr) continue;
     item.action(*group, *round);
-    touched_.insert(item.replica->group());
+    dirty_groups_.insert(item.replica->group());
   }
   for (Removal& removal : inbox.removed) {
     if (Group* const group = Find(removal.replica)) {
@@ -187,8 +187,8 @@ void StepWorker::Deliver(Inbox inbox, Round* round) {
       group->Close(MakeError(Reason::kShuttingDown, "the group is stopping"), round);
       groups_.erase(id);
       awake_groups_.erase(id);
-      touched_.erase(id);
-      exchange_.erase(id);
+      dirty_groups_.erase(id);
+      read_batch_.erase(id);
     }
     round->removed.push_back(std::move(removal.done));
   }
@@ -200,28 +200,28 @@ void StepWorker::TickIfDue(Round* round) {
     next_tick_ += services_.options->tick;
     if (tick_count_ % kHibernatedTickPeriod == 0) {
       for (const auto& [id, group] : groups_) group->Tick(round);
-      touched_.insert(awake_groups_.begin(), awake_groups_.end());
+      dirty_groups_.insert(awake_groups_.begin(), awake_groups_.end());
       continue;
     }
     for (const GroupId id : awake_groups_) {
       groups_.at(id)->Tick(round);
-      touched_.insert(id);
+      dirty_groups_.insert(id);
     }
   }
   if (next_tick_ <= round->now) next_tick_ = round->now + services_.options->tick;
-  leader_log_.Tick(round->now);
+  election_logger_.Tick(round->now);
   if (next_maintenance_ > round->now) return;
   next_maintenance_ = round->now + services_.options->maintenance;
   for (const auto& [id, group] : groups_) group->Maintain(round);
 }
 
-void StepWorker::ProcessTouched(Round* round) {
-  for (const GroupId id : std::exchange(touched_, {})) {
+void StepWorker::ProcessDirtyGroups(Round* round) {
+  for (const GroupId id : std::exchange(dirty_groups_, {})) {
     Group& group = *groups_.at(id);
     group.Process(round);
-    if (const auto change = group.TakeLeaderChange()) leader_log_.Add(*change, round->now);
-    if (group.HasMore()) touched_.insert(id);
-    if (!group.HasUnconfirmedReads()) exchange_.erase(id);
+    if (const auto change = group.TakeLeaderChange()) election_logger_.Add(*change, round->now);
+    if (group.HasMore()) dirty_groups_.insert(id);
+    if (!group.HasUnconfirmedReads()) read_batch_.erase(id);
     if (group.hibernated() || group.failed()) {
       awake_groups_.erase(id);
     } else {
@@ -230,19 +230,19 @@ void StepWorker::ProcessTouched(Round* round) {
   }
 }
 
-void StepWorker::BeginExchange(Round* round) {
+void StepWorker::StartReadBatch(Round* round) {
   for (Read& read : std::exchange(waiting_reads_, {})) {
     Group* const group = Find(read.replica);
     if (group == nullptr) continue;
     group->ReadIndex(std::move(read.waiter), round);
-    touched_.insert(read.replica->group());
-    exchange_.insert(read.replica->group());
+    dirty_groups_.insert(read.replica->group());
+    read_batch_.insert(read.replica->group());
   }
-  exchange_deadline_ = round->now + kExchangeWaitMax;
-  ProcessTouched(round);
+  read_batch_deadline_ = round->now + kReadBatchWaitMax;
+  ProcessDirtyGroups(round);
 }
 
-void StepWorker::SendOut(Round round) {
+void StepWorker::FlushRound(Round round) {
   for (auto& [node, messages] : round.messages) {
     for (const GroupMessage& message : messages) {
       is_burst_ |= message.group != last_sender_ && round.now - last_sent_ < kBatchDelay;
@@ -289,12 +289,12 @@ void StepWorker::CloseAll(const Status& error) {
   for (const auto& [id, group] : groups_) {
     group->Close(error, &round);
   }
-  touched_.clear();
+  dirty_groups_.clear();
   awake_groups_.clear();
-  exchange_.clear();
+  read_batch_.clear();
   groups_.clear();
   round.batch.RequireSync();
-  SendOut(std::move(round));
+  FlushRound(std::move(round));
 }
 
 size_t StepWorker::group_count() const {

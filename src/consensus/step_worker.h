@@ -23,10 +23,9 @@ namespace vectron::consensus {
 // Drives a set of groups in rounds, like a TiKV raftstore thread. Each round delivers all pending
 // events to the groups, then emits their combined output as one message batch per peer and one log
 // batch. Groups without events cost nothing.
-//
-// Linearizable reads proceed in exchanges (ADR 68). An exchange requests the read indexes of all
-// waiting reads in one round, so they share one packet per peer. Reads that arrive meanwhile wait
-// for the next exchange, and do not wake the worker.
+// Linearizable reads are batched across groups (ADR 68). A read batch requests the read indexes of
+// all waiting reads in one round, so they share one packet per peer. Reads that arrive meanwhile
+// wait for the next batch, and do not wake the worker.
 //
 // RunRound must be called by one thread at a time. It never blocks on the disk, the network or a
 // state machine. The other methods are thread-safe.
@@ -46,7 +45,7 @@ class StepWorker {
   void Post(std::shared_ptr<Replica> replica, Action action);
   // Like Post, for a message from a peer. Drops the message if the backlog is full.
   void PostMessage(std::shared_ptr<Replica> replica, NodeId from, size_t bytes, Action action);
-  // Passes a read to Group::ReadIndex in the next exchange. Drops it in the same cases as Post.
+  // Passes a read to Group::ReadIndex in the next read batch. Drops it in the same cases as Post.
   void PostRead(std::shared_ptr<Replica> replica, WaiterPtr<LogIndex> waiter);
   // Drops queued messages from `peer` and notifies the groups that it is unreachable.
   void PostPeerLost(NodeId peer);
@@ -99,9 +98,9 @@ class StepWorker {
   Inbox TakeInbox();
   void Deliver(Inbox inbox, Round* round);
   void TickIfDue(Round* round);
-  void ProcessTouched(Round* round);
-  void BeginExchange(Round* round);
-  void SendOut(Round round);
+  void ProcessDirtyGroups(Round* round);
+  void StartReadBatch(Round* round);
+  void FlushRound(Round round);
   void Write(LogBatch batch, std::vector<Round::Persist> persists);
   Group* Find(const std::shared_ptr<Replica>& replica);
 
@@ -112,11 +111,11 @@ class StepWorker {
   // Accessed only by the worker's thread.
   std::map<GroupId, std::unique_ptr<Group>> groups_;
   std::set<GroupId> awake_groups_;
-  LeaderLog leader_log_;
-  std::set<GroupId> touched_;        // Groups that need a Process call.
-  std::vector<Read> waiting_reads_;  // For the next exchange. Empty if `exchange_` is.
-  std::set<GroupId> exchange_;       // Groups that the current exchange still waits for.
-  TimePoint exchange_deadline_;
+  ElectionLogger election_logger_;
+  std::set<GroupId> dirty_groups_;   // Groups that need a Process call.
+  std::vector<Read> waiting_reads_;  // Reads for the next batch.
+  std::set<GroupId> read_batch_;     // Groups whose read index is outstanding.
+  TimePoint read_batch_deadline_;
   TimePoint next_tick_;
   TimePoint next_maintenance_;
   int64_t tick_count_ = 0;
@@ -129,7 +128,7 @@ class StepWorker {
   CondVar batch_delay_;  // Used for the batching delay. Posts do not signal it.
   Inbox inbox_ ABSL_GUARDED_BY(mutex_);
   bool wake_requested_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_exchanging_ ABSL_GUARDED_BY(mutex_) = false;
+  bool read_batch_in_flight_ ABSL_GUARDED_BY(mutex_) = false;
   bool closed_ ABSL_GUARDED_BY(mutex_) = false;
   TimePoint wait_until_ ABSL_GUARDED_BY(mutex_);
   size_t group_count_ ABSL_GUARDED_BY(mutex_) = 0;

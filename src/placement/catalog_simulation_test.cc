@@ -67,7 +67,7 @@ class CatalogReplica final : public SimMachine {
   std::shared_ptr<CatalogMachine> machine_;
 };
 
-class CatalogSubject final : public vectron::testing::Subject {
+class CatalogUnderTest final : public vectron::testing::SystemUnderTest {
  public:
   std::shared_ptr<SimMachine> MakeMachine(bool) override {
     return std::make_shared<CatalogReplica>(&temp_dirs_, temp_dirs_.New());
@@ -141,8 +141,8 @@ using CatalogSimulationTest = vectron::testing::SimTest;
 
 TEST_F(CatalogSimulationTest, SameSeedGivesSameRun) {
   const auto run_counters = [] {
-    CatalogSubject subject;
-    vectron::testing::RandomRun run(1, &subject);
+    CatalogUnderTest sut;
+    vectron::testing::RandomRun run(1, &sut);
     EXPECT_EQ(run.Run(), std::nullopt);
     return run.GetStats();
   };
@@ -154,8 +154,8 @@ class CatalogSeedsTest : public CatalogSimulationTest,
 
 TEST_P(CatalogSeedsTest, AllReplicasConvergeToTheModel) {
   vectron::testing::ForSeeds(GetParam(), kParts, kSeeds, [](uint64_t seed) {
-    CatalogSubject subject;
-    return vectron::testing::RandomRun(seed, &subject).Run();
+    CatalogUnderTest sut;
+    return vectron::testing::RandomRun(seed, &sut).Run();
   });
 }
 INSTANTIATE_TEST_SUITE_P(Parts, CatalogSeedsTest, ::testing::Range<uint64_t>(0, kParts));

@@ -98,7 +98,7 @@ class ShardReplica final : public SimMachine {
   mutable std::shared_ptr<Shard> shard_;  // Null after a power loss.
 };
 
-class ShardSimulationTest : public ShardFixture, public vectron::testing::Subject {
+class ShardSimulationTest : public ShardFixture, public vectron::testing::SystemUnderTest {
  protected:
   ShardSimulationTest() {
     EXPECT_TRUE(SetUpLogging("off").ok());
@@ -108,7 +108,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::Subjec
   ~ShardSimulationTest() override { EXPECT_TRUE(SetUpLogging("warn").ok()); }
 
   // Flush rarely, because each flush creates files.
-  void Tune(vectron::testing::SimCluster::Options* options) const override {
+  void AdjustOptions(vectron::testing::SimCluster::Options* options) const override {
     options->host.log_bytes_flush = 40'000;
     options->host.maintenance = std::chrono::milliseconds(500);
   }

@@ -30,7 +30,7 @@ class Ballast {
   void Allocate();
 
   uint64_t size_bytes() const { return bytes_; }
-  bool held() const {
+  bool is_allocated() const {
     MutexLock lock(mutex_);
     return is_allocated_;
   }

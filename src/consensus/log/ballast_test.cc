@@ -17,19 +17,19 @@ TEST(BallastTest, IsAllocatedOnceAndReleasedAfterReopen) {
   LogDisk disk;
   disk.SetFreeBytes(100 * kMiB);
   Ballast ballast("log/ballast", 128 * kMiB, &disk);
-  EXPECT_FALSE(ballast.held());
+  EXPECT_FALSE(ballast.is_allocated());
   ballast.Allocate();
   ballast.Allocate();
-  EXPECT_TRUE(ballast.held());
+  EXPECT_TRUE(ballast.is_allocated());
   EXPECT_EQ(disk.GetSpace("log")->free_bytes, 96 * kMiB);
 
   Ballast reopened("log/ballast", 128 * kMiB, &disk);
-  EXPECT_TRUE(reopened.held());
+  EXPECT_TRUE(reopened.is_allocated());
   reopened.ReleaseIfFull();
-  EXPECT_TRUE(reopened.held());
+  EXPECT_TRUE(reopened.is_allocated());
   disk.SetFreeBytes(1);
   reopened.ReleaseIfFull();
-  EXPECT_FALSE(reopened.held());
+  EXPECT_FALSE(reopened.is_allocated());
   EXPECT_EQ(disk.GetSpace("log")->free_bytes, 4 * kMiB + 1);
 }
 
@@ -38,7 +38,7 @@ TEST(BallastTest, SizeIsCappedAndZeroWithoutReserve) {
   EXPECT_EQ(Ballast("log/ballast", uint64_t{1} << 40, &disk).size_bytes(), 8 * kMiB);
   Ballast none("log/ballast", 0, &disk);
   none.Allocate();
-  EXPECT_FALSE(none.held());
+  EXPECT_FALSE(none.is_allocated());
   EXPECT_TRUE(disk.Files().empty());
 }
 
@@ -46,15 +46,15 @@ TEST(BallastTest, SystemFileSystemAllocatesOrReturnsError) {
   const std::string dir = ::testing::TempDir() + "ballast_test";
   std::filesystem::remove_all(dir);
   ASSERT_TRUE(SystemLogFileSystem().CreateDir(dir).ok());
-  const Status allocated = SystemLogFileSystem().Allocate(dir + "/some", kMiB);
+  const Status allocated = SystemLogFileSystem().Allocate(dir + "/small", kMiB);
   if (allocated.ok()) {
-    EXPECT_EQ(std::filesystem::file_size(dir + "/some"), kMiB);
+    EXPECT_EQ(std::filesystem::file_size(dir + "/small"), kMiB);
   } else {
     EXPECT_EQ(ReasonOf(allocated), Reason::kUnsupported) << allocated;
   }
-  const Status rejected = SystemLogFileSystem().Allocate(dir + "/much", uint64_t{1} << 62);
+  const Status rejected = SystemLogFileSystem().Allocate(dir + "/huge", uint64_t{1} << 62);
   EXPECT_FALSE(rejected.ok());
-  EXPECT_FALSE(std::filesystem::exists(dir + "/much"));
+  EXPECT_FALSE(std::filesystem::exists(dir + "/huge"));
   std::filesystem::remove_all(dir);
 }
 

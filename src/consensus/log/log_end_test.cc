@@ -254,10 +254,10 @@ TEST_F(LogEndTest, LegacyLogGetsWatermarkOnOpen) {
 std::vector<LogDisk::PowerLoss> PowerLosses() {
   std::vector<LogDisk::PowerLoss> losses;
   for (const int percent : {0, 1, 13, 50, 77, 99, 100}) {
-    for (const bool keep_names : {false, true}) {
-      losses.push_back({percent, false, false, keep_names});
-      losses.push_back({percent, true, false, keep_names});
-      losses.push_back({percent, true, true, keep_names});
+    for (const bool keep_new_files : {false, true}) {
+      losses.push_back({percent, false, false, keep_new_files});
+      losses.push_back({percent, true, false, keep_new_files});
+      losses.push_back({percent, true, true, keep_new_files});
     }
   }
   return losses;
@@ -276,7 +276,7 @@ TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfLegacyUpgrade) {
     all_done = TryOpen(&disk).ok();
     for (const LogDisk::PowerLoss& loss : PowerLosses()) {
       SCOPED_TRACE(::testing::Message() << loss.keep_percent << "% " << loss.keep_sizes
-                                        << loss.keep_last << loss.keep_names);
+                                        << loss.keep_last << loss.keep_new_files);
       const auto recovered_disk = disk.AfterPowerLoss(loss);
       const Status opened = TryOpen(recovered_disk.get());
       ASSERT_TRUE(opened.ok()) << opened;
@@ -309,7 +309,7 @@ TEST_F(LogEndTest, SurvivesPowerLossAtEveryStepOfSegmentCreation) {
     }
     for (const LogDisk::PowerLoss& loss : losses) {
       SCOPED_TRACE(::testing::Message() << loss.keep_percent << "% " << loss.keep_sizes
-                                        << loss.keep_last << loss.keep_names);
+                                        << loss.keep_last << loss.keep_new_files);
       const auto recovered_disk = disk.AfterPowerLoss(loss);
       const Status opened = TryOpen(recovered_disk.get());
       ASSERT_TRUE(opened.ok()) << opened;

@@ -112,13 +112,13 @@ void LogBatch::SetMembership(GroupId group, LogIndex index, std::string membersh
 }
 
 void LogBatch::SetPendingSnapshot(GroupId group, const PendingSnapshot& snapshot) {
-  std::string op = OpHeader(LogOpKind::kPending, group);
+  std::string op = OpHeader(LogOpKind::kPendingSnapshot, group);
   PutSnapshot(snapshot, &op);
   Put(std::move(op));
 }
 
 void LogBatch::InstallSnapshot(GroupId group, const PendingSnapshot& snapshot) {
-  std::string op = OpHeader(LogOpKind::kInstall, group);
+  std::string op = OpHeader(LogOpKind::kInstallSnapshot, group);
   PutSnapshot(snapshot, &op);
   Put(std::move(op));
 }
@@ -172,8 +172,8 @@ std::optional<LogOpView> LogOpReader::Next() {
       op.membership_index = LogIndex(reader_.Fixed64());
       op.membership = reader_.Bytes();
       break;
-    case LogOpKind::kPending:
-    case LogOpKind::kInstall:
+    case LogOpKind::kPendingSnapshot:
+    case LogOpKind::kInstallSnapshot:
       op.index = LogIndex(reader_.Fixed64());
       op.term = Term(reader_.Fixed64());
       op.membership = reader_.Bytes();

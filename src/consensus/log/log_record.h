@@ -34,8 +34,8 @@ enum class LogOpKind : uint8_t {
   kHardState = 3,
   kTruncate = 4,  // Discards the entries up to an index.
   kMembership = 5,
-  kPending = 6,  // The state machine is about to restore a snapshot.
-  kInstall = 7,  // The snapshot was restored. The log now starts after it.
+  kPendingSnapshot = 6,  // The state machine is about to restore a snapshot.
+  kInstallSnapshot = 7,  // The snapshot was restored. The log now starts after it.
   kDestroy = 8,
   kRewrite = 9,  // Live entries copied from an old segment.
 };
@@ -82,13 +82,13 @@ struct LogOpView {
   LogOpKind kind = LogOpKind::kGroup;
   GroupId group;
   HardState hard_state;  // kGroup, kHardState
-  // Truncated index (kGroup, kTruncate), snapshot index (kPending, kInstall) or first entry index
-  // (kAppend, kRewrite).
+  // Truncated index (kGroup, kTruncate), snapshot index (kPendingSnapshot, kInstallSnapshot) or
+  // first entry index (kAppend, kRewrite).
   LogIndex index;
-  LogIndex last;                           // kAppend, kRewrite
-  Term term;                               // Term at `index`, or of the whole block.
-  LogIndex membership_index;               // kGroup, kMembership
-  std::string_view membership;             // kGroup, kMembership, kPending, kInstall
+  LogIndex last;                // kAppend, kRewrite
+  Term term;                    // Term at `index`, or of the whole block.
+  LogIndex membership_index;    // kGroup, kMembership
+  std::string_view membership;  // kGroup, kMembership, kPendingSnapshot, kInstallSnapshot
   std::optional<PendingSnapshot> pending;  // kGroup
   std::string_view block;                  // kAppend, kRewrite
   uint64_t block_checksum = 0;

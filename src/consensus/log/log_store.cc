@@ -14,7 +14,7 @@ namespace {
 
 // Maximum segments that one Write reclaims by copying their live entries. Each costs several syncs.
 constexpr int kCopiedSegmentsMax = 4;
-// Copied by one step of a purge, during which the writes of all groups wait.
+// Bytes copied by one purge step. The writes of all groups wait during a step.
 constexpr uint64_t kPurgeStepBytes = 4 << 20;
 
 constexpr std::string_view kSuffix = ".log";
@@ -164,8 +164,8 @@ StatusOr<bool> LogStore::MayBeIncompleteSegment(uint64_t id, const LogFile& file
   if (file.size() < kSegmentHeaderBytes + kRecordHeaderBytes) return true;
   VECTRON_ASSIGN_OR_RETURN(std::string bytes, file.Read(0, file.size()));
   if (IsZeros(bytes)) return true;
-  // Without any watermark, this is either a legacy log, which proves nothing, or a new log, whose
-  // first record shares a sector with the header.
+  // Without a watermark, this is either a legacy log, where the segment may have been acknowledged,
+  // or a new log, whose first record shares a sector with the header.
   if (!watermark_.has_value()) return false;
   bytes.erase(0, kSegmentHeaderBytes);
   Whiten(id, kSegmentHeaderBytes, bytes.data(), bytes.size());
@@ -417,7 +417,7 @@ Status LogStore::ApplyPayload(std::string_view payload, Location location) {
 }
 
 Status LogStore::ApplyOp(const LogOpView& op, Location location) {
-  if (op.kind == LogOpKind::kDestroy || op.kind == LogOpKind::kInstall) {
+  if (op.kind == LogOpKind::kDestroy || op.kind == LogOpKind::kInstallSnapshot) {
     segments_.at(location.segment).abandons_entries = true;
   }
   if (op.kind == LogOpKind::kDestroy) {
@@ -446,10 +446,10 @@ Status LogStore::ApplyOp(const LogOpView& op, Location location) {
       log.membership = op.membership;
       log.membership_index = op.membership_index;
       break;
-    case LogOpKind::kPending:
+    case LogOpKind::kPendingSnapshot:
       log.pending_snapshot = PendingSnapshot{op.index, op.term, std::string(op.membership)};
       break;
-    case LogOpKind::kInstall:
+    case LogOpKind::kInstallSnapshot:
       TruncateSuffix(LogIndex(), &log);
       log.conf_changes.clear();
       log.truncated_index = op.index;
@@ -561,13 +561,13 @@ Status LogStore::Write(const LogBatch& batch) {
     if (ReasonOf(status) != Reason::kDiskFull) failed_ = status;
     return status;
   }
-  if (IsOldestWorthCopying()) {
+  if (ShouldCompactOldest()) {
     // Reclaim now instead of when the segment fills. Otherwise an idle log would keep its dead
     // entries and every startup would read them. Loop because the next segment may also be mostly
     // dead and no further write may come. The total copied is limited to the amount allowed for one
     // segment.
     uint64_t copied = 0;
-    for (int i = 0; i < kCopiedSegmentsMax && IsOldestWorthCopying(); ++i) {
+    for (int i = 0; i < kCopiedSegmentsMax && ShouldCompactOldest(); ++i) {
       {
         MutexLock lock(mutex_);
         copied += segments_.begin()->second.live_bytes;
@@ -721,7 +721,7 @@ Status LogStore::StartSegment() {
     id = segments_.rbegin()->first + 1;
   }
   LogBatch checkpoint = CheckpointBatch();
-  if (IsOldestWorthCopying()) VECTRON_RETURN_IF_ERROR(CopyOldest(&checkpoint));
+  if (ShouldCompactOldest()) VECTRON_RETURN_IF_ERROR(CopyOldest(&checkpoint));
 
   Segment segment;
   segment.path = PathOf(id);
@@ -804,7 +804,7 @@ LogBatch LogStore::CheckpointBatch() const {
   return batch;
 }
 
-bool LogStore::IsOldestWorthCopying() const {
+bool LogStore::ShouldCompactOldest() const {
   MutexLock lock(mutex_);
   uint64_t total = 0;
   uint64_t live = 0;

@@ -62,9 +62,9 @@ class LogStore {
   struct Options {
     std::string dir;
     uint64_t segment_bytes = 64 << 20;  // A segment ends with the record that reaches this size.
-    // Disk space kept allocated past the end of the log, so that it can record a drop on a full
-    // disk. Unlike the space of a deleted ballast file, no other writer can take it. It is renewed
-    // when half of it is used.
+    // Disk space kept allocated past the end of the log, so that a collection can be dropped on a
+    // full disk. Unlike the space of a deleted ballast file, no other writer can take it. It is
+    // renewed when half of it is used.
     uint64_t headroom_bytes = 0;
   };
 
@@ -209,7 +209,7 @@ class LogStore {
   Status AdvanceWatermarkToSegment();
   Status AdvanceWatermark();
   LogBatch CheckpointBatch() const;
-  bool IsOldestWorthCopying() const;
+  bool ShouldCompactOldest() const;
   // Copies the oldest segment's live entries into `batch`, stopping once it holds `bytes_max`.
   Status CopyOldest(LogBatch* batch, uint64_t bytes_max = UINT64_MAX) const;
   // Stops at the first file that cannot be deleted. The next call retries it.

@@ -11,8 +11,8 @@ namespace {
 // Size limit for merging batches into one record. A single batch may exceed it.
 constexpr size_t kRecordBytes = 32 << 20;
 constexpr std::chrono::milliseconds kDiskFullRetry{100};
-// A stall fails writes that might still have succeeded, so these limits allow for a disk that
-// pauses for a while, and then writes 1 MB/s.
+// Reporting a stall fails writes that might still have succeeded, so these limits tolerate a disk
+// that pauses for a few seconds and then writes 1 MB/s.
 constexpr std::chrono::seconds kLogStallTime{4};
 constexpr std::chrono::microseconds kLogStallTimePerByte{1};
 

@@ -65,7 +65,7 @@ class LogWriter {
   Mutex mutex_;
   CondVar wake_;
   std::deque<Write> queue_ ABSL_GUARDED_BY(mutex_);
-  // When the oldest pending write counts as stalled. The maximum while there is none.
+  // When the oldest pending write counts as stalled. TimePoint::max() if none is pending.
   TimePoint stall_deadline_ ABSL_GUARDED_BY(mutex_) = TimePoint::max();
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::unique_ptr<Thread> thread_;

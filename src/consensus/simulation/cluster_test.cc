@@ -90,7 +90,7 @@ TEST_F(ClusterTest, WritesFailEarlyWhileStalledDisksPreventAQuorum) {
   }
 }
 
-TEST_F(ClusterTest, OneStalledFollowerFailsNoWrite) {
+TEST_F(ClusterTest, WritesSucceedWithOneStalledFollower) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.SetDurations(cluster.LeaderOf(kGroup) % 3 + 1, {.log = SimCluster::kForever});
@@ -99,7 +99,7 @@ TEST_F(ClusterTest, OneStalledFollowerFailsNoWrite) {
   EXPECT_TRUE(cluster.Write(kGroup, "c").has_value());
 }
 
-// Under load, TCP retransmissions can silence a link for longer than the election timeout.
+// Under load, TCP retransmissions can stall a link for longer than the election timeout.
 TEST_F(ClusterTest, CongestedLeaderSurvivesAPauseButNotAPartition) {
   for (const bool is_congested : {true, false}) {
     SimCluster cluster(Nodes(3));
@@ -125,8 +125,8 @@ TEST_F(ClusterTest, CongestedLeaderSurvivesAPauseButNotAPartition) {
   }
 }
 
-// A leader is silent while it encodes a large proposal. This network delivers no fragments, so only
-// the leader's announcement can extend the timeouts.
+// A leader sends nothing while it encodes a large proposal. This network delivers no fragments, so
+// only the leader's announcement can extend the timeouts.
 TEST_F(ClusterTest, LeaderSurvivesAPauseAfterALargeProposal) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -160,8 +160,8 @@ TEST_F(ClusterTest, RestartedGroupIgnoresTheReadIndexOfAnEarlierRequest) {
   cluster.RestartGroup(follower, kGroup);
   const auto written = cluster.Write(kGroup, "b");
   ASSERT_TRUE(written.has_value());
-  // Held messages are released over several milliseconds. Each read sends a heartbeat, so one of
-  // them tells the follower its leader no later than the response arrives.
+  // Held messages are released over several milliseconds. Each read sends a heartbeat, so the
+  // follower learns who its leader is before the delayed response arrives.
   for (int i = 0; i < 10; ++i) {
     cluster.host(leader).ReadIndex(kGroup, kNoDeadline, [](StatusOr<LogIndex>) {});
     cluster.Run(milliseconds(1));
@@ -670,7 +670,7 @@ TEST_F(ClusterTest, AcknowledgedWritesSurviveRandomFaults) {
     options.seed = seed;
     options.network.seed = seed;
     options.network.loss_percent = static_cast<int>(seed % 4) * 3;
-    options.network.repeat_percent = 5;
+    options.network.duplicate_percent = 5;
     options.network.delay_max = milliseconds(1 + seed % 8);
     options.host.log_bytes_flush = 20'000;
     options.host.log_segment_bytes = 10'000;
@@ -723,7 +723,8 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasConverge) {
   SimCluster cluster(options);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.AllHaveLeaders(); }));
   for (int node = 1; node <= 3; ++node) {
-    for (int g = 0; g < kGroups; ++g) cluster.machine(node, SimCluster::Group(g)).ForgetCommands();
+    for (int g = 0; g < kGroups; ++g)
+      cluster.machine(node, SimCluster::Group(g)).DisableCommandCounts();
   }
 
   std::vector<int> next(kGroups, 0);  // Next entry to propose in each group.

@@ -31,9 +31,9 @@ class ReadIndexTest : public testing::SimTest {
 
   static bool Succeeded(const PendingRead& read) { return read->has_value() && (*read)->ok(); }
 
-  // Cuts off the leader and `follower`, and lets the others elect a leader and commit a write. The
-  // two are paused meanwhile, so they notice nothing.
-  static void DeposeUnnoticed(SimCluster* cluster, int leader, int follower) {
+  // Partitions the leader and `follower` from the other nodes, which elect a new leader and commit
+  // a write. The two are paused meanwhile, so they stay in the old term.
+  static void MakeLeaderStale(SimCluster* cluster, int leader, int follower) {
     for (const int inside : {leader, follower}) {
       cluster->SetPaused(inside, true);
       for (const int outside : cluster->Nodes()) {
@@ -43,7 +43,7 @@ class ReadIndexTest : public testing::SimTest {
       }
     }
     ASSERT_TRUE(cluster->RunUntil([&] { return cluster->LeaderOf(kGroup) != leader; }));
-    ASSERT_TRUE(cluster->Write(kGroup, "unnoticed").has_value());
+    ASSERT_TRUE(cluster->Write(kGroup, "new term").has_value());
     for (const int inside : {leader, follower}) cluster->SetPaused(inside, false);
     cluster->Run(milliseconds(10));
     ASSERT_TRUE(cluster->host(leader).GetStatus(kGroup)->is_leader);
@@ -62,7 +62,7 @@ TEST_F(ReadIndexTest, FollowerOfThreeNeedsOneRoundTrip) {
   EXPECT_GE((*read)->value(), written->index);
 }
 
-TEST_F(ReadIndexTest, ReadsDuringAnExchangeShareTheNextOne) {
+TEST_F(ReadIndexTest, ReadsArrivingDuringABatchShareTheNextBatch) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.Run(milliseconds(100));
@@ -107,7 +107,7 @@ TEST_F(ReadIndexTest, StaleLeaderAndOneFollowerOfFiveServeNoReads) {
   cluster.Run(milliseconds(100));
   const int leader = cluster.LeaderOf(kGroup);
   const int follower = leader % 5 + 1;
-  ASSERT_NO_FATAL_FAILURE(DeposeUnnoticed(&cluster, leader, follower));
+  ASSERT_NO_FATAL_FAILURE(MakeLeaderStale(&cluster, leader, follower));
   const PendingRead on_leader = StartRead(&cluster, leader, kGroup);
   EXPECT_FALSE(cluster.Read(follower, kGroup).has_value());
   EXPECT_FALSE(Succeeded(on_leader));
@@ -124,7 +124,7 @@ TEST_F(ReadIndexTest, StaleLeaderAndItsLearnerServeNoReads) {
                                      [](const StatusOr<LogIndex>&) {});
   cluster.Run(milliseconds(300));
   ASSERT_TRUE(cluster.Read(4, kGroup).has_value());
-  ASSERT_NO_FATAL_FAILURE(DeposeUnnoticed(&cluster, leader, 4));
+  ASSERT_NO_FATAL_FAILURE(MakeLeaderStale(&cluster, leader, 4));
   EXPECT_FALSE(cluster.Read(4, kGroup).has_value());
 }
 

@@ -56,7 +56,7 @@ class OrderSearch {
 
   bool Succeeds() { return Search(kAbsent, 0); }
 
-  // Describes the operations that could not be placed at the deepest point of the search.
+  // Describes the operations that could not be linearized at the deepest point of the search.
   std::string DescribeUnplaced() const {
     std::string text;
     for (const size_t i : stuck_) text += "\n  " + Describe(operations_[i]);

@@ -130,7 +130,7 @@ Status LogDisk::SyncDir(const std::string& dir) {
   VECTRON_RETURN_IF_ERROR(state_->CountChange());
   VECTRON_RETURN_IF_ERROR(state_->sync_error);
   for (const auto& [path, content] : state_->files) {
-    if (path.starts_with(dir + "/")) content->is_name_synced = true;
+    if (path.starts_with(dir + "/")) content->is_dir_entry_synced = true;
   }
   return OkStatus();
 }
@@ -184,7 +184,7 @@ std::unique_ptr<LogDisk> LogDisk::AfterPowerLoss(const PowerLoss& loss) const {
   {
     MutexLock lock(state_->mutex);
     for (const auto& [path, content] : state_->files) {
-      if (!loss.keep_names && !content->is_name_synced) continue;
+      if (!loss.keep_new_files && !content->is_dir_entry_synced) continue;
       const size_t size = content->bytes.size();
       const size_t unsynced = size - content->synced;
       const size_t kept_bytes = unsynced * static_cast<size_t>(loss.keep_percent) / 100;

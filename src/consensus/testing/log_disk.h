@@ -47,7 +47,7 @@ class LogDisk : public consensus::LogFileSystem {
     // Like `keep_sizes`, but the last bytes survive instead of the first.
     bool keep_last = false;
     // New files survive even if their directory was not synced.
-    bool keep_names = true;
+    bool keep_new_files = true;
   };
   std::unique_ptr<LogDisk> AfterPowerLoss(const PowerLoss& loss) const;
 
@@ -66,7 +66,7 @@ class LogDisk : public consensus::LogFileSystem {
   struct Content {
     std::string bytes;
     size_t synced = 0;
-    bool is_name_synced = false;
+    bool is_dir_entry_synced = false;
     uint64_t allocated_bytes = 0;  // Space reserved by Allocate, with no stored data.
   };
   struct State {

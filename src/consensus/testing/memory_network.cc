@@ -69,7 +69,7 @@ void MemoryNetwork::Send(NodeId from, NodeId to, std::vector<GroupMessage> messa
   for (GroupMessage& message : messages) {
     if (message.group != consensus::kHostGroup) ++message_count_;
     if (random_.Below(100) < static_cast<uint64_t>(loss_percent_)) continue;
-    const bool repeat = random_.Below(100) < static_cast<uint64_t>(options_.repeat_percent);
+    const bool repeat = random_.Below(100) < static_cast<uint64_t>(options_.duplicate_percent);
     for (int i = 0; i < (repeat ? 2 : 1); ++i) {
       queue_.emplace(std::pair(DueTime(), next_packet_++), Packet{from, to, {message}, "", "", {}});
     }

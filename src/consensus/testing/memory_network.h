@@ -22,7 +22,7 @@ class MemoryNetwork {
   struct Options {
     uint64_t seed = 1;
     int loss_percent = 0;
-    int repeat_percent = 0;
+    int duplicate_percent = 0;
     Duration delay_min = std::chrono::milliseconds(1);
     Duration delay_max = std::chrono::milliseconds(1);  // Varying delays reorder messages.
   };
@@ -36,7 +36,7 @@ class MemoryNetwork {
   // Delivers all packets that are due. Returns false if there were none.
   bool Pump();
 
-  // Sends what a transport reports when part of a large message has arrived.
+  // Simulates the arrival of a fragment of a large message.
   void SendFragment(NodeId from, NodeId to);
 
   // Partitions `node` from all other nodes.

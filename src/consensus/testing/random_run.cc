@@ -37,7 +37,7 @@ SimCluster::Options RandomRun::OptionsOf(uint64_t seed) {
   options.step_max = kStep;
   options.network.seed = seed;
   options.network.loss_percent = Pick<int>({0, 0, 2, 8}, &random);
-  options.network.repeat_percent = Pick<int>({0, 5}, &random);
+  options.network.duplicate_percent = Pick<int>({0, 5}, &random);
   options.network.delay_max = milliseconds(1 + random.Below(8));
   // Use small logs, so that entries an unreachable follower needs are soon truncated.
   options.host.log_bytes_flush = Pick<uint64_t>({5'000, 20'000, 80'000}, &random);
@@ -46,7 +46,7 @@ SimCluster::Options RandomRun::OptionsOf(uint64_t seed) {
   return options;
 }
 
-std::string RandomRun::Name(std::vector<Member> members) {
+std::string RandomRun::FormatMembers(std::vector<Member> members) {
   std::sort(members.begin(), members.end(),
             [](const Member& a, const Member& b) { return a.replica < b.replica; });
   std::string out;
@@ -56,13 +56,13 @@ std::string RandomRun::Name(std::vector<Member> members) {
   return out;
 }
 
-RandomRun::RandomRun(uint64_t seed, Subject* subject) : random_(seed), subject_(subject) {
+RandomRun::RandomRun(uint64_t seed, SystemUnderTest* sut) : random_(seed), sut_(sut) {
   SimCluster::Options options = OptionsOf(seed);
-  if (subject != nullptr) subject->Tune(&options);
+  if (sut != nullptr) sut->AdjustOptions(&options);
   log_bytes_max_ = 100'000 + 8 * options.host.log_bytes_flush;
   options.make_machine = [this](const consensus::GroupOptions& group) {
     const auto machine = std::make_shared<TestMachine>(
-        subject_ == nullptr ? nullptr : subject_->MakeMachine(group.initial_members.empty()));
+        sut_ == nullptr ? nullptr : sut_->MakeMachine(group.initial_members.empty()));
     machine->SetObserver([this](const CommittedEntry& entry) { OnApply(entry); });
     return machine;
   };
@@ -90,8 +90,8 @@ std::optional<std::string> RandomRun::Run() {
   if (!failure_.has_value()) CheckWrites();
   // A real state machine skips the linearizability check, because reads then come from a
   // TestMachine whose state survives simulated crashes.
-  if (!failure_.has_value() && subject_ == nullptr) CheckHistory();
-  if (!failure_.has_value() && subject_ != nullptr) CheckSubject();
+  if (!failure_.has_value() && sut_ == nullptr) CheckHistory();
+  if (!failure_.has_value() && sut_ != nullptr) CheckAgainstModel();
   return failure_;
 }
 
@@ -156,7 +156,7 @@ void RandomRun::Check() {
     if (seen_members_[node] == status->members) continue;
     seen_members_[node] = status->members;
     for (const Member& member : status->members) seen_replicas_.insert(member.replica);
-    const std::string membership = Name(status->members);
+    const std::string membership = FormatMembers(status->members);
     if (memberships_.insert(membership).second) OnRareEvent(node);
     if (rejected_memberships_.contains(membership)) {
       Fail("a rejected membership change took effect:" + membership);
@@ -186,8 +186,8 @@ void RandomRun::OnApply(const CommittedEntry& entry) {
 
 // Returns a command that is unique to this attempt.
 std::string RandomRun::MakeCommand(const std::string& name) {
-  if (subject_ == nullptr) return name;
-  return subject_->MakeCommand(++command_count_, acknowledged_index_, &random_);
+  if (sut_ == nullptr) return name;
+  return sut_->MakeCommand(++command_count_, acknowledged_index_, &random_);
 }
 
 void RandomRun::Write(Client* client) {
@@ -283,16 +283,16 @@ bool RandomRun::IsHealthy() const {
     if (client.is_waiting || !client.attempts.empty()) return false;
   }
   const int leader = cluster_->LeaderOf(kGroup);
-  if (leader == 0 || changes_ > 0) return false;
-  const GroupStatus leading = *cluster_->host(leader).GetStatus(kGroup);
+  if (leader == 0 || pending_changes_ > 0) return false;
+  const GroupStatus leader_status = *cluster_->host(leader).GetStatus(kGroup);
   std::set<ReplicaId> members;
-  for (const Member& member : leading.members) {
+  for (const Member& member : leader_status.members) {
     members.insert(member.replica);
     const int node = NodeOf(member);
     if (cluster_->ReplicaOn(node, kGroup) != member.replica) return false;
     const GroupStatus status = *cluster_->host(node).GetStatus(kGroup);
-    if (!status.leader.has_value() || status.leader->replica != leading.self ||
-        status.applied != leading.last_index || status.members != leading.members ||
+    if (!status.leader.has_value() || status.leader->replica != leader_status.self ||
+        status.applied != leader_status.last_index || status.members != leader_status.members ||
         cluster_->machine(node, kGroup).hash() != cluster_->machine(leader, kGroup).hash()) {
       return false;
     }
@@ -329,7 +329,7 @@ std::string RandomRun::Describe() const {
         status->is_removed ? " (removed)" : "",
         status->leader.has_value() ? status->leader->replica.value() : 0, status->term.value(),
         status->first_index.value(), status->last_index.value(), status->committed.value(),
-        status->applied.value(), Name(status->members));
+        status->applied.value(), FormatMembers(status->members));
   }
   for (const Client& client : clients_) {
     if (!client.attempts.empty()) {
@@ -385,7 +385,7 @@ void RandomRun::CheckHistory() {
   if (const auto violation = history::FindViolation(history_)) Fail(violation->what);
 }
 
-void RandomRun::CheckSubject() {
+void RandomRun::CheckAgainstModel() {
   consensus::SessionTable sessions;
   LogIndex last;
   for (const auto& [index, entry] : entries_) {
@@ -395,10 +395,9 @@ void RandomRun::CheckSubject() {
     if (entry.command.empty()) continue;
     std::optional<consensus::ApplyResult> result = sessions.Find(entry.session);
     if (!result.has_value()) {
-      result = subject_->Apply(index, entry.command);
+      result = sut_->Apply(index, entry.command);
       std::vector<consensus::SessionChange> changes;
-      if (subject_->IsResultCached(*result))
-        sessions.Record(entry.session, index, *result, &changes);
+      if (sut_->IsResultCached(*result)) sessions.Record(entry.session, index, *result, &changes);
     }
     const std::string expected = TestMachine::FormatResult(*result);
     const auto response = responses_.find(index);
@@ -408,18 +407,18 @@ void RandomRun::CheckSubject() {
   }
   const GroupStatus status = *cluster_->host(cluster_->LeaderOf(kGroup)).GetStatus(kGroup);
   for (const Member& member : status.members) {
-    const auto difference = subject_->Compare(cluster_->machine(NodeOf(member), kGroup).real());
+    const auto difference = sut_->Compare(cluster_->machine(NodeOf(member), kGroup).real());
     if (difference.has_value()) Fail(fmt::format("node {}: {}", NodeOf(member), *difference));
   }
 }
 
 void RandomRun::ChooseFaultKinds() {
-  for (int kind = 0; kind <= static_cast<int>(Kind::kQuiet); ++kind) {
+  for (int kind = 0; kind <= static_cast<int>(Kind::kIdlePeriod); ++kind) {
     const uint64_t weight = random_.Below(2) * random_.Below(6);
     kinds_.insert(kinds_.end(), weight, static_cast<Kind>(kind));
   }
   kinds_.push_back(Kind::kCrash);
-  kinds_.push_back(Kind::kMembers);
+  kinds_.push_back(Kind::kChangeMembers);
   constexpr uint64_t kPauses[] = {50, 200, 600};
   pause_ms_max_ = kPauses[random_.Below(3)];
   constexpr uint64_t kFaults[] = {300, 1500, 5000};
@@ -443,7 +442,8 @@ int RandomRun::PickVictim() {
   return victim_;
 }
 
-// Sometimes aims the next fault at `node` and injects it soon.
+// Called after an election, membership change, snapshot or restart. Sometimes injects the next
+// fault soon, on `node`.
 void RandomRun::OnRareEvent(int node) {
   if (is_recovering_ || random_.Below(2) == 0) return;
   victim_ = node;
@@ -482,14 +482,14 @@ void RandomRun::InjectFault() {
             kGroup, random_.Below(2) == 0 ? ReplicaId() : cluster_->ReplicaOn(node, kGroup));
       }
       return;
-    case Kind::kMembers:
+    case Kind::kChangeMembers:
       return ChangeMembers();
     case Kind::kFlush:
       cluster_->machine(node, kGroup).RequestFlush();
       return random_.Below(2) == 0 ? CrashFor(node, RandomDuration(fault_ms_max_)) : void();
     case Kind::kBurst:
       return WriteBurst(node);
-    case Kind::kQuiet:
+    case Kind::kIdlePeriod:
       // Let the group hibernate before the next event.
       next_fault_ = cluster_->clock().Now() + seconds(1) + RandomDuration(1000);
       for (Client& client : clients_) client.next = next_fault_ + RandomDuration(1000);
@@ -576,7 +576,7 @@ void RandomRun::CrashFor(int node, Duration time) {
 }
 
 // Returns a node outside `members` with a replica that is waiting to join, or 0 if none is found.
-int RandomRun::FreeNode(const std::vector<Member>& members) {
+int RandomRun::FindSpareNode(const std::vector<Member>& members) {
   const int node = 1 + static_cast<int>(random_.Below(kNodesMax));
   for (const Member& member : members) {
     if (NodeOf(member) == node) return 0;
@@ -597,30 +597,30 @@ int RandomRun::FreeNode(const std::vector<Member>& members) {
 
 void RandomRun::ChangeMembers() {
   const int leader = cluster_->LeaderOf(kGroup);
-  if (leader == 0 || changes_ >= 3) return;
+  if (leader == 0 || pending_changes_ >= 3) return;
   const GroupStatus status = *cluster_->host(leader).GetStatus(kGroup);
   std::vector<Member> members = status.members;
   const auto is_learner = [](const Member& member) { return member.learner; };
   const bool has_learners = std::any_of(members.begin(), members.end(), is_learner);
   if (has_learners && random_.Below(3) > 0) {
     for (Member& member : members) member.learner = false;
-  } else if (const int node = random_.Below(2) == 0 ? 0 : FreeNode(members); node != 0) {
+  } else if (const int node = random_.Below(2) == 0 ? 0 : FindSpareNode(members); node != 0) {
     members.push_back(
         {cluster_->ReplicaOn(node, kGroup), NodeId(static_cast<uint64_t>(node)), true});
   }
   if (members.size() > 2 && random_.Below(2) == 0) {
     members.erase(members.begin() + static_cast<std::ptrdiff_t>(random_.Below(members.size())));
   }
-  const std::string target = Name(members);
+  const std::string target = FormatMembers(members);
   // The outcome of the change is observable only if this membership has never occurred before.
   const bool is_new = ++requested_memberships_[target] == 1 && !memberships_.contains(target);
   rejected_memberships_.erase(target);
-  ++changes_;
+  ++pending_changes_;
   cluster_->host(leader).ChangeMembers(
       kGroup, {members, status.members_index},
       cluster_->clock().Now() + milliseconds(200) + RandomDuration(3000),
       [this, target, is_new](const StatusOr<LogIndex>& result) {
-        --changes_;
+        --pending_changes_;
         if (is_crashing_) return;
         if (result.ok()) {
           expected_memberships_.push_back(target);

@@ -29,8 +29,8 @@ namespace vectron::testing {
 //   - The real state machine, if there is one, matches its model in both state and results.
 class RandomRun {
  public:
-  // `subject` must outlive the run. If it is null, the group replicates only a TestMachine.
-  explicit RandomRun(uint64_t seed, Subject* subject = nullptr);
+  // `sut` must outlive the run. If it is null, the group replicates only a TestMachine.
+  explicit RandomRun(uint64_t seed, SystemUnderTest* sut = nullptr);
   ~RandomRun();
 
   // Returns a description of the first failure, or nullopt on success.
@@ -70,7 +70,7 @@ class RandomRun {
   };
 
   static SimCluster::Options OptionsOf(uint64_t seed);
-  static std::string Name(std::vector<consensus::Member> members);
+  static std::string FormatMembers(std::vector<consensus::Member> members);
   static int NodeOf(const consensus::Member& member) {
     return static_cast<int>(member.node.value());
   }
@@ -98,10 +98,10 @@ class RandomRun {
     kStaleLeader,
     kCrashAll,
     kTransfer,
-    kMembers,
+    kChangeMembers,
     kFlush,
     kBurst,
-    kQuiet,
+    kIdlePeriod,
   };
   // Picks a random subset of fault kinds and intensities for this run. Enabling all kinds at once
   // would mask states that only a few of them can reach.
@@ -119,7 +119,7 @@ class RandomRun {
   // Returns true if a fault on `node` could cost the group its quorum.
   bool WouldLoseQuorum(int node) const;
   void ChangeMembers();
-  int FreeNode(const std::vector<consensus::Member>& members);
+  int FindSpareNode(const std::vector<consensus::Member>& members);
 
   void Recover();
   bool IsHealthy() const;
@@ -128,10 +128,10 @@ class RandomRun {
   void CheckHibernation();
   void CheckWrites();
   void CheckHistory();
-  void CheckSubject();
+  void CheckAgainstModel();
 
   Random random_;
-  Subject* const subject_;
+  SystemUnderTest* const sut_;
   uint64_t command_count_ = 0;
   std::optional<std::string> failure_;
   std::vector<Client> clients_;
@@ -161,7 +161,7 @@ class RandomRun {
 
   uint64_t next_replica_ = 100;
   std::set<ReplicaId> seen_replicas_;
-  int changes_ = 0;                                             // Membership changes in flight.
+  int pending_changes_ = 0;                                     // Membership changes in flight.
   std::vector<consensus::Member> current_members_;              // As reported by the latest leader.
   std::map<int, std::vector<consensus::Member>> seen_members_;  // By node.
   std::set<std::string> memberships_;                           // Every membership observed.

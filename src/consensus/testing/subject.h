@@ -16,15 +16,15 @@ namespace vectron::testing {
 // model. The state machines must be deterministic, and RequestFlush must complete synchronously.
 //
 // Errors returned for writes are compared by reason only.
-class Subject {
+class SystemUnderTest {
  public:
-  virtual ~Subject() = default;
+  virtual ~SystemUnderTest() = default;
 
   // Adjusts the simulation options to suit the state machines.
-  virtual void Tune(SimCluster::Options* /*options*/) const {}
-  // Creates an empty state machine for an initial member, or for a joining replica if `joins` is
-  // set.
-  virtual std::shared_ptr<SimMachine> MakeMachine(bool joins) = 0;
+  virtual void AdjustOptions(SimCluster::Options* /*options*/) const {}
+  // Creates an empty state machine for an initial member, or for a joining replica if `is_joining`
+  // is set.
+  virtual std::shared_ptr<SimMachine> MakeMachine(bool is_joining) = 0;
   // Returns a write command that is unique to `number`. `seen` is the highest acknowledged index.
   virtual std::string MakeCommand(uint64_t number, LogIndex seen, Random* random) = 0;
 

@@ -236,7 +236,7 @@ void TestMachine::SetObserver(Observer observer) {
   observer_ = std::move(observer);
 }
 
-void TestMachine::ForgetCommands() {
+void TestMachine::DisableCommandCounts() {
   MutexLock lock(mutex_);
   keep_commands_ = false;
 }

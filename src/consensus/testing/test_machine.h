@@ -73,7 +73,7 @@ class TestMachine : public SimMachine {
   using Observer = std::function<void(const consensus::CommittedEntry&)>;
   void SetObserver(Observer observer);
   // Stops counting commands for CountOf. The hash is still updated.
-  void ForgetCommands();
+  void DisableCommandCounts();
   // Makes Apply fail with `status` from now on.
   void FailApply(Status status);
 

@@ -76,7 +76,7 @@ pub fn drop_empty_appends(raft: &mut Raft<LogCache>, to: u64) {
 impl CatchUp {
     /// Returns the log reads to start now.
     pub fn take_fetches(&mut self, raft: &mut Raft<LogCache>) -> Vec<Fetch> {
-        if !raft.mut_store().take_entries_wanted() || raft.state != StateRole::Leader {
+        if !raft.mut_store().take_entries_request() || raft.state != StateRole::Leader {
             return Vec::new();
         }
         if self.term != raft.term {
@@ -121,7 +121,7 @@ impl CatchUp {
             return;
         }
         let range = entries[0].index..entries[0].index + entries.len() as u64;
-        raft.mut_store().lend(entries);
+        raft.mut_store().set_fetched(entries);
         while let Some(progress) = raft.mut_prs().get_mut(*id) {
             let next = progress.next_idx;
             // The end of the follower's log is known, so stop probing. The next empty append
@@ -142,7 +142,7 @@ impl CatchUp {
                 follower.record_sent(next);
             }
         }
-        raft.mut_store().take_back();
+        raft.mut_store().clear_fetched();
     }
 }
 

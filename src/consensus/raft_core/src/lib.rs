@@ -206,7 +206,7 @@ mod ffi {
         fn evict(self: &mut Node, bytes_max: usize);
         fn truncate(self: &mut Node, index: u64) -> Outcome;
 
-        fn take_snapshot_wanted(self: &mut Node) -> bool;
+        fn take_snapshot_request(self: &mut Node) -> bool;
         fn offer_snapshot(
             self: &mut Node,
             index: u64,

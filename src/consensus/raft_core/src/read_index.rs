@@ -2,7 +2,7 @@
 //!
 //! A read index is valid if a quorum was still in the leader's term after the read began (Raft
 //! thesis section 6.4). raft-rs always establishes that with a round of heartbeats. But a request
-//! that states the follower's term is the same evidence as that follower's heartbeat response, and
+//! that carries the follower's term proves as much as that follower's heartbeat response, and
 //! in a group of three, the follower and the leader are a quorum.
 
 use raft::eraftpb::{Entry, Message, MessageType};
@@ -86,7 +86,7 @@ mod tests {
     }
 
     /// Returns the types of the messages that a request from a replica in `term` causes.
-    fn ask(node: &mut Node, from: u64, term: u64) -> Vec<MessageType> {
+    fn send_request(node: &mut Node, from: u64, term: u64) -> Vec<MessageType> {
         let mut request = message(MsgReadIndex, 0);
         request.from = from;
         request.log_term = term;
@@ -97,26 +97,26 @@ mod tests {
 
     #[test]
     fn voter_in_the_same_term_gets_an_immediate_response() {
-        assert_eq!(ask(&mut established_leader(), 2, 2), [MsgReadIndexResp]);
+        assert_eq!(send_request(&mut established_leader(), 2, 2), [MsgReadIndexResp]);
     }
 
     #[test]
     fn request_with_another_term_or_none_needs_heartbeats() {
         for term in [0, 1, 3] {
-            assert_eq!(ask(&mut established_leader(), 2, term), [MsgHeartbeat; 2]);
+            assert_eq!(send_request(&mut established_leader(), 2, term), [MsgHeartbeat; 2]);
         }
     }
 
     #[test]
     fn leader_must_have_committed_in_its_term() {
-        assert_eq!(ask(&mut leader(), 2, 2), []);
+        assert_eq!(send_request(&mut leader(), 2, 2), []);
     }
 
     #[test]
     fn learner_needs_heartbeats() {
         let mut node = established_leader();
         change_members(&mut node, &[1, 2, 3], &[4]);
-        assert_eq!(ask(&mut node, 4, 2), [MsgHeartbeat; 3]);
+        assert_eq!(send_request(&mut node, 4, 2), [MsgHeartbeat; 3]);
     }
 
     #[test]
@@ -124,13 +124,13 @@ mod tests {
         let mut node = established_leader();
         change_members(&mut node, &[1, 2, 4], &[]);
         assert!(node.status().is_joint);
-        assert_eq!(ask(&mut node, 2, 2), [MsgReadIndexResp]);
-        assert_eq!(ask(&mut node, 3, 2), [MsgHeartbeat; 3]);
-        assert_eq!(ask(&mut node, 4, 2), [MsgHeartbeat; 3]);
+        assert_eq!(send_request(&mut node, 2, 2), [MsgReadIndexResp]);
+        assert_eq!(send_request(&mut node, 3, 2), [MsgHeartbeat; 3]);
+        assert_eq!(send_request(&mut node, 4, 2), [MsgHeartbeat; 3]);
     }
 
     #[test]
-    fn follower_states_its_term_without_waiting_for_its_disk() {
+    fn follower_sends_its_term_without_waiting_for_its_disk() {
         let mut node = established_leader();
         let mut append = message(MsgAppend, 3);
         (append.index, append.log_term, append.commit) = (11, 2, 12);
