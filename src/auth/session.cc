@@ -370,7 +370,8 @@ void Session::Get(std::string collection, std::vector<PointId> ids, Select selec
     return gateway_.Get(std::move(collection), std::move(ids), std::move(select),
                         std::move(options), std::move(done));
   }
-  if (ids.size() < 2 || !select.anything() || options.origin != RequestOptions::Origin::kClient) {
+  if (ids.size() < 2 || !select.includes_content() ||
+      options.origin != RequestOptions::Origin::kClient) {
     return GetTenantPoints(std::move(collection), std::move(ids), std::move(select),
                            std::move(options), std::move(done));
   }

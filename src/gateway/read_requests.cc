@@ -289,7 +289,7 @@ void SearchOperation::Begin(Core&, const CollectionView& collection) {
     ef_search_.push_back(vector.hnsw.ef_search);
   }
   fetch_top_hits_ =
-      collection->shards.size() > 1 && select_.anything() && attempt_ < kAttemptCountMax;
+      collection->shards.size() > 1 && select_.includes_content() && attempt_ < kAttemptCountMax;
 }
 
 void SearchOperation::Send(cluster::WorkerApi& worker, const Part<SearchOperation>& part,
@@ -512,7 +512,7 @@ void ScrollOperation::Begin(Core&, const CollectionView& collection) {
   }
   // A point may stop matching the filter before it is fetched, so filtered scrolls in id order skip
   // the fetch phase. Ordered scrolls detect this by comparing versions.
-  fetch_records_ = collection->shards.size() > 1 && select_.anything() &&
+  fetch_records_ = collection->shards.size() > 1 && select_.includes_content() &&
                    (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kAttemptCountMax;
 }
 

@@ -112,7 +112,7 @@ struct Select {
   std::vector<PayloadPath> payload_include = {};
   std::vector<PayloadPath> payload_exclude = {};
 
-  bool anything() const { return payload || vectors; }
+  bool includes_content() const { return payload || vectors; }
   bool operator==(const Select&) const = default;
 };
 

@@ -229,7 +229,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
       results.emplace_back().record.id = std::move(id);
       results.back().score = worst;
     }
-    if ((!select.anything() && !needs_recheck) || results.empty()) return results;
+    if ((!select.includes_content() && !needs_recheck) || results.empty()) return results;
     VECTRON_ASSIGN_OR_RETURN(const bool complete, FillRecords(state, query, seen, filter_context,
                                                               select, limits, &results));
     explainer->EndPhase("records");
@@ -281,9 +281,9 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
                                  ScoreStoredPoint(state, query, keys[i], view.header, *snapshot));
         bool passes = score.has_value() && IsWithinBounds(query, metric, *score, result.record.id);
         if (passes && filter_context != nullptr) {
-          FilterInput subject = SubjectOf(result.record.id, view, schema);
-          subject.id_sets = &id_sets;
-          VECTRON_ASSIGN_OR_RETURN(passes, Matches(filter_context->filter, subject));
+          FilterInput filter_input = FilterInputOf(result.record.id, view, schema);
+          filter_input.id_sets = &id_sets;
+          VECTRON_ASSIGN_OR_RETURN(passes, Matches(filter_context->filter, filter_input));
         }
         const float before = std::exchange(result.score, score.value_or(0));
         if (!passes || IsBetterScore(metric, before, *score)) {

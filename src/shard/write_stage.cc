@@ -238,9 +238,9 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
     bool passes = current.has_value();
     if (passes) ChargeWork(work::kRecord + current->payload.size());
     if (passes && !filter->empty()) {
-      FilterInput subject = SubjectOf(point.id, *current, store_.schema());
-      subject.id_sets = &id_sets;
-      const StatusOr<bool> matched = Matches(*filter, subject);
+      FilterInput filter_input = FilterInputOf(point.id, *current, store_.schema());
+      filter_input.id_sets = &id_sets;
+      const StatusOr<bool> matched = Matches(*filter, filter_input);
       VECTRON_RETURN_IF_ERROR(id_sets.failure());
       // This is an application error and must not stop the replicas.
       if (!matched.ok()) evaluation.rejection = Annotate(matched.status(), point.id.ToString());

@@ -518,7 +518,7 @@ void RequestHandler::Search(cluster::SearchRequest request,
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(hits.size() * work::kLookup));
       response.results.push_back(std::move(hits));
     }
-    response.seen_index = r.select.anything() ? shard.SeenIndex() : shard.StoredIndex();
+    response.seen_index = r.select.includes_content() ? shard.SeenIndex() : shard.StoredIndex();
     return response;
   };
   Read<cluster::SearchRequest, cluster::SearchResponse>(Operation::kSearch, std::move(request),

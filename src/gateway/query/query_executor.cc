@@ -447,7 +447,7 @@ void QueryExecutor::FetchRecords(size_t first) {
     const auto& node = nodes_[next++];
     const bool needs_fetch =
         node->parent == nullptr && IsFusionOrRescore(*node->tree) && !node->hits.empty();
-    if (needs_fetch && !reads_records_inline_ && select_.anything())
+    if (needs_fetch && !reads_records_inline_ && select_.includes_content())
       fetches_.push_back({node.get(), {}});
   }
   if (fetches_.empty()) return SendResults();

@@ -24,9 +24,9 @@ inline const NamedVector* FindVector(const Point& point, std::string_view name) 
 
 inline bool Passes(const FilterRef& filter, const Point& point) {
   if (filter.empty()) return true;
-  FilterInput subject{&point.id, point.payload, {}};
-  for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
-  return Matches(*CompileFilter(filter), subject).value();
+  FilterInput filter_input{&point.id, point.payload, {}};
+  for (const NamedVector& vector : point.vectors) filter_input.vector_names.push_back(vector.name);
+  return Matches(*CompileFilter(filter), filter_input).value();
 }
 
 inline float SparseScore(const QueryVector& query, const NamedVector& vector) {

@@ -550,7 +550,7 @@ StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::FindInPayloads(const Condit
       ForEachRecord(candidates, view,
                     [&](uint32_t number, const PointId& id, const RecordView& record) -> Status {
                       VECTRON_ASSIGN_OR_RETURN(const bool matches,
-                                               Matches(filter, SubjectOf(id, record, schema)));
+                                               Matches(filter, FilterInputOf(id, record, schema)));
                       if (matches) found.add(number);
                       return OkStatus();
                     }));
@@ -666,13 +666,13 @@ StatusOr<std::vector<PayloadIndexes::OrderedPoint>> PayloadIndexes::Sample(
   return ordered;
 }
 
-FilterInput SubjectOf(const PointId& id, const RecordView& record, const Schema& schema) {
-  FilterInput subject{&id, record.payload, {}};
+FilterInput FilterInputOf(const PointId& id, const RecordView& record, const Schema& schema) {
+  FilterInput filter_input{&id, record.payload, {}};
   const RecordHeader live = LiveHeader(record.header, schema);
   for (size_t number = 0; number < schema.size(); ++number) {
-    if (live.Has(number)) subject.vector_names.push_back(schema.vector(number).name);
+    if (live.Has(number)) filter_input.vector_names.push_back(schema.vector(number).name);
   }
-  return subject;
+  return filter_input;
 }
 
 }  // namespace vectron::shard

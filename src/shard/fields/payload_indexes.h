@@ -34,7 +34,7 @@
 namespace vectron::shard {
 
 // Adapts a stored point for filter evaluation. All arguments must outlive the result.
-FilterInput SubjectOf(const PointId& id, const RecordView& record, const Schema& schema);
+FilterInput FilterInputOf(const PointId& id, const RecordView& record, const Schema& schema);
 
 // A shard's in-memory payload indexes, used to evaluate filters. They are created by the first
 // filtered read, have one Column per path that filters use, and are updated by every later write.

@@ -137,11 +137,11 @@ class FilteredShardTest : public ShardFixture {
     const Filter parsed = *CompileFilter(filter);
     std::set<PointId> ids;
     for (const auto& [id, stored] : model_.points()) {
-      FilterInput subject{&id, stored.point.payload, {}};
+      FilterInput filter_input{&id, stored.point.payload, {}};
       for (const NamedVector& vector : stored.point.vectors) {
-        subject.vector_names.push_back(vector.name);
+        filter_input.vector_names.push_back(vector.name);
       }
-      if (*Matches(parsed, subject)) ids.insert(id);
+      if (*Matches(parsed, filter_input)) ids.insert(id);
     }
     return ids;
   }

@@ -50,12 +50,13 @@ struct ModelWriter {
   // Returns true if the stored point matches the condition.
   bool Passes(const PointId& id, const FilterRef& condition) const {
     const Point& point = points->at(id).point;
-    FilterInput subject{&id, point.payload, {}};
-    for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
+    FilterInput filter_input{&id, point.payload, {}};
+    for (const NamedVector& vector : point.vectors)
+      filter_input.vector_names.push_back(vector.name);
     const ModelIdSets model_sets(*id_sets);
-    subject.id_sets = &model_sets;
+    filter_input.id_sets = &model_sets;
     // A write whose condition cannot be evaluated changes nothing.
-    return Matches(*CompileFilter(condition), subject).value_or(false);
+    return Matches(*CompileFilter(condition), filter_input).value_or(false);
   }
 
   StatusOr<uint64_t> operator()(const UpsertPoints& op) const {

@@ -22,9 +22,9 @@ namespace vectron::api::rest {
 namespace {
 
 bool Passes(const Filter& filter, const Point& point, const IdSets* id_sets = nullptr) {
-  FilterInput subject{&point.id, point.payload, {}, id_sets};
-  for (const NamedVector& vector : point.vectors) subject.vector_names.push_back(vector.name);
-  return Matches(filter, subject).value_or(false);
+  FilterInput filter_input{&point.id, point.payload, {}, id_sets};
+  for (const NamedVector& vector : point.vectors) filter_input.vector_names.push_back(vector.name);
+  return Matches(filter, filter_input).value_or(false);
 }
 
 float Score(Metric metric, const std::vector<float>& a, const std::vector<float>& b) {
