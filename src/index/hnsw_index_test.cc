@@ -43,12 +43,12 @@ IndexOptions OptionsOf(uint32_t dimension, Metric metric = Metric::kL2,
   return options;
 }
 
-struct Kind {
+struct Config {
   Metric metric;
   Quantization quantization;
 };
 
-class EveryConfig : public ::testing::TestWithParam<Kind> {
+class EveryConfig : public ::testing::TestWithParam<Config> {
  protected:
   IndexOptions Options(uint32_t dimension) const {
     return OptionsOf(dimension, GetParam().metric, GetParam().quantization);
@@ -56,14 +56,14 @@ class EveryConfig : public ::testing::TestWithParam<Kind> {
 };
 
 INSTANTIATE_TEST_SUITE_P(Index, EveryConfig,
-                         ::testing::Values(Kind{Metric::kL2, Quantization::kSq8},
-                                           Kind{Metric::kL2, Quantization::kNone},
-                                           Kind{Metric::kCosine, Quantization::kSq8},
-                                           Kind{Metric::kCosine, Quantization::kNone},
-                                           Kind{Metric::kDot, Quantization::kSq8},
-                                           Kind{Metric::kDot, Quantization::kNone},
-                                           Kind{Metric::kManhattan, Quantization::kSq8},
-                                           Kind{Metric::kManhattan, Quantization::kNone}),
+                         ::testing::Values(Config{Metric::kL2, Quantization::kSq8},
+                                           Config{Metric::kL2, Quantization::kNone},
+                                           Config{Metric::kCosine, Quantization::kSq8},
+                                           Config{Metric::kCosine, Quantization::kNone},
+                                           Config{Metric::kDot, Quantization::kSq8},
+                                           Config{Metric::kDot, Quantization::kNone},
+                                           Config{Metric::kManhattan, Quantization::kSq8},
+                                           Config{Metric::kManhattan, Quantization::kNone}),
                          [](const auto& info) {
                            return std::string(MetricName(info.param.metric)) + "_" +
                                   std::string(QuantizationName(info.param.quantization));

@@ -56,19 +56,19 @@ class ThreadGroup {
   std::vector<std::unique_ptr<Thread>> threads_;
 };
 
-struct Kind {
+struct Config {
   Metric metric;
   Quantization quantization;
 };
 
-class Stress : public ::testing::TestWithParam<Kind> {};
+class Stress : public ::testing::TestWithParam<Config> {};
 
 INSTANTIATE_TEST_SUITE_P(Index, Stress,
-                         ::testing::Values(Kind{Metric::kL2, Quantization::kSq8},
-                                           Kind{Metric::kCosine, Quantization::kSq8},
-                                           Kind{Metric::kManhattan, Quantization::kSq8},
-                                           Kind{Metric::kCosine, Quantization::kRabitq2},
-                                           Kind{Metric::kL2, Quantization::kNone}),
+                         ::testing::Values(Config{Metric::kL2, Quantization::kSq8},
+                                           Config{Metric::kCosine, Quantization::kSq8},
+                                           Config{Metric::kManhattan, Quantization::kSq8},
+                                           Config{Metric::kCosine, Quantization::kRabitq2},
+                                           Config{Metric::kL2, Quantization::kNone}),
                          [](const auto& info) {
                            return std::string(MetricName(info.param.metric)) + "_" +
                                   std::string(QuantizationName(info.param.quantization));

@@ -110,7 +110,8 @@ Status CheckpointReader::ReserveSlots(const CheckpointFile& file) {
     const BlockHeader& block = run.vectors.header;
     if (block.type == BlockType::kCodes) {
       if (core_.external != nullptr) continue;
-      return InvalidArgument("it was written for vectors on disk, and does not hold them");
+      return InvalidArgument(
+          "it was written for an on-disk index and does not contain the vectors");
     }
     has_vectors_ = true;
     if (block.type == BlockType::kBytes) continue;

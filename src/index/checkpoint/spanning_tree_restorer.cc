@@ -8,7 +8,7 @@
 namespace vectron::index {
 
 void SpanningTreeRestorer::Run() {
-  constexpr uint64_t kPrefetchDistance = 16;  // Prefetch distance, in nodes.
+  constexpr uint64_t kPrefetchDistance = 16;  // In nodes.
   union_find_.resize(slot_count_);
   std::iota(union_find_.begin(), union_find_.end(), Slot{0});
   children_.resize(slot_count_);

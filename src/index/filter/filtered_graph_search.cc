@@ -26,7 +26,7 @@ constexpr uint64_t kFloodSampleDivisor = 32;
 // FloodFill succeeds if the ratio of found to expected matches is in this range.
 constexpr double kFloodedMin = 0.994;
 constexpr double kFloodedMax = 1.1;
-// From this ratio on, a border search looks for the remaining matches, provided that it
+// At or above this ratio, a border search looks for the remaining matches, provided that it
 // reads at most one link per kBorderDivisor slots.
 constexpr double kBorderSearchMin = 0.97;
 constexpr uint64_t kBorderDivisor = 3;
@@ -119,7 +119,7 @@ void FilteredGraphSearch::ScoreAndInsert(const PreparedQuery& query, size_t coun
 }
 
 TraversalResult FilteredGraphSearch::TwoHop(const PreparedQuery& query, Slot start,
-                                            const BeamChoice& choose_beam) {
+                                            const BeamChooser& choose_beam) {
   VisitedSet& visited = scratch_.visited;
   visited.Reset(slot_limit_);
   size_t count = GatherTwoHops(start);

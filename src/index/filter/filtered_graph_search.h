@@ -51,8 +51,8 @@ class FilteredGraphSearch {
   // `choose_beam` is called with `far` set if there are almost no matches within two hops of
   // `start`. The nearest matches are then on the boundary of the matching region, where a narrow
   // beam gets stuck in local minima. If it returns a width of 0, the result is kNeedsFallback.
-  using BeamChoice = std::function<Beam(bool far)>;
-  TraversalResult TwoHop(const PreparedQuery& query, Slot start, const BeamChoice& choose_beam);
+  using BeamChooser = std::function<Beam(bool far)>;
+  TraversalResult TwoHop(const PreparedQuery& query, Slot start, const BeamChooser& choose_beam);
 
   // Finds a small, clustered set of matches by breadth-first search over matching nodes, without
   // testing the rest of the index. `matches` is their exact number.

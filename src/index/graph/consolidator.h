@@ -80,7 +80,7 @@ class Consolidator {
   // Takes all entries from dead_ and sets `in_snapshots`. The caller passes the entries that it
   // does not consume to PutBack.
   std::vector<Dead> DrainDead(InSnapshots* in_snapshots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void PutBack(const std::vector<Dead>& left) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void PutBack(const std::vector<Dead>& remaining) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Moves the slots that can be freed from dead_ to removing_slots_.
   void TakeDead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Frees deleted slots that were never linked. Returns true if it did any work.

@@ -69,13 +69,13 @@ void GraphBuilder::Link(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
 
 void GraphBuilder::OfferAsEntryPoint(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
   if (graph_.IsDuplicate(slot)) return;
-  float gap = FLT_MAX;  // The root has no parent and always qualifies.
+  float parent_distance = FLT_MAX;  // The root has no parent and always qualifies.
   if (const Slot parent = graph_.Parent(slot); parent != kNoSlot) {
     scorer.PrepareNode(slot, &scratch->origin);
-    gap = scorer.ComparableDistance(scratch->origin, parent,
-                                    scorer.Distance(scratch->origin, parent));
+    parent_distance = scorer.ComparableDistance(scratch->origin, parent,
+                                                scorer.Distance(scratch->origin, parent));
   }
-  graph_.extra_entry_points().Offer({gap, slot});
+  graph_.extra_entry_points().Offer({parent_distance, slot});
   if (scorer.space().metric() != Metric::kDot) return;
   graph_.max_norm_nodes().Offer(
       {static_cast<float>(std::min<double>(scorer.Norm(slot), FLT_MAX)), slot});
@@ -121,9 +121,9 @@ bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::En
       AddLink(scorer, neighbor, l, slot, scratch);
     }
   }
-  for (Graph::EntryPoint now = graph_.entry_point(); level > now.level || now.slot == kNoSlot;
-       now = graph_.entry_point()) {
-    if (graph_.ReplaceEntryPoint(now, {slot, level})) break;
+  for (Graph::EntryPoint current = graph_.entry_point();
+       level > current.level || current.slot == kNoSlot; current = graph_.entry_point()) {
+    if (graph_.ReplaceEntryPoint(current, {slot, level})) break;
   }
   return true;
 }

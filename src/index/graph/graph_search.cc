@@ -172,7 +172,7 @@ bool GraphSearcher::Run(const PreparedQuery& query, int level, const Beam& beam,
     for (size_t i = 0; i < count; ++i) {
       const Candidate candidate{scratch->distances[i], scratch->slots[i]};
       if (candidate.distance >= bound) continue;
-      // LossyVisitedSet is lossy, so the node may already be in the pool.
+      // LossyVisitedSet can evict slots, so the node may already be in the pool.
       const bool inserted = kIsLarge ? pool.InsertUnique(candidate.distance, candidate.slot)
                                      : pool.Insert(candidate.distance, candidate.slot);
       // The node may be expanded next, and loading its list is the slowest step here.

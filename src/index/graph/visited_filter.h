@@ -8,7 +8,7 @@
 
 namespace vectron::index {
 
-// A lossy visited set, implemented as a direct-mapped hash table in which a collision evicts the
+// A visited set implemented as a direct-mapped hash table in which a collision evicts the
 // previous slot. An evicted slot is reported as new again, so the search must tolerate revisits.
 //
 // Its size depends on ef rather than the index size, and is typically a few KB, which
@@ -22,7 +22,7 @@ class LossyVisitedSet {
   void Reset(size_t ef) {
     const size_t size = SizeOf(ef);
     shift_ = 32 - std::countr_zero(size);
-    entries_.assign(size, kNone);
+    entries_.assign(size, kEmpty);
   }
 
   // Returns false if `slot` is known to have been visited. Branch-free.
@@ -38,7 +38,7 @@ class LossyVisitedSet {
   static constexpr size_t kEntriesPerEf = 64;
   static constexpr size_t kEfMin = 16;
   static constexpr size_t kEfMax = size_t{1} << 16;
-  static constexpr uint32_t kNone = ~uint32_t{0};
+  static constexpr uint32_t kEmpty = ~uint32_t{0};
   static size_t SizeOf(size_t ef) {
     return std::bit_ceil(std::clamp(ef, kEfMin, kEfMax) * kEntriesPerEf);
   }

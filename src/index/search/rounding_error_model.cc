@@ -43,10 +43,10 @@ double RoundingErrorModel::ZScore(double distance, double code_distance) const {
   if (metric_ == Metric::kManhattan) {
     // Rounding adds a third of a step on average for equal components, and nothing for components
     // more than one step apart. The latter dominate when the mean difference is many steps.
-    const double few = distance > 0
-                           ? static_cast<double>(squares_.size()) * square_sum_ / (6 * distance)
-                           : HUGE_VAL;
-    mean += std::min(step_sum_ / 3, few);
+    const double bias_when_far =
+        distance > 0 ? static_cast<double>(squares_.size()) * square_sum_ / (6 * distance)
+                     : HUGE_VAL;
+    mean += std::min(step_sum_ / 3, bias_when_far);
     variance = square_sum_ / 4;
   } else if (metric_ != Metric::kDot) {
     // Rounding errors add to the squared distance. 1 - cos(a, b) = |a - b|^2 / 2.

@@ -22,7 +22,7 @@ using testing::SparseShape;
 using testing::SparseVector;
 
 // An index and its reference model.
-struct Pair {
+struct IndexAndModel {
   SparseIndex index{SparseIndexOptions{}};
   SparseModel model;
   std::vector<Slot> slots;  // The live slots.
@@ -72,20 +72,20 @@ INSTANTIATE_TEST_SUITE_P(
 
 TEST_P(SparseSearch, MatchesBruteForce) {
   Random random(1);
-  Pair pair;
-  pair.Fill(10'000, GetParam().shape, &random);
+  IndexAndModel fixture;
+  fixture.Fill(10'000, GetParam().shape, &random);
   for (int i = 0; i < 40; ++i) {
     SearchOptions options;
     options.k = i % 4 == 0 ? 100 : 5;
     if (i % 2 == 0) options.label_less = std::less<>();
-    pair.ExpectSame(RandomSparse(GetParam().shape, &random), options);
+    fixture.ExpectSame(RandomSparse(GetParam().shape, &random), options);
   }
 }
 
 TEST_P(SparseSearch, RespectsFiltersAtEverySelectivity) {
   Random random(2);
-  Pair pair;
-  pair.Fill(10'000, GetParam().shape, &random);
+  IndexAndModel fixture;
+  fixture.Fill(10'000, GetParam().shape, &random);
   for (const uint64_t one_in : {1, 2, 30, 1000}) {
     roaring_bitmap_t* const slots = roaring_bitmap_create();
     for (Slot slot = 0; slot < 12'000; ++slot) {
@@ -95,7 +95,7 @@ TEST_P(SparseSearch, RespectsFiltersAtEverySelectivity) {
       SearchOptions options;
       options.filter_slots = slots;
       if (i % 2 == 0) options.filter = [](Slot slot) { return slot % 3 != 0; };
-      pair.ExpectSame(RandomSparse(GetParam().shape, &random), options);
+      fixture.ExpectSame(RandomSparse(GetParam().shape, &random), options);
     }
     roaring_bitmap_free(slots);
   }
@@ -103,17 +103,17 @@ TEST_P(SparseSearch, RespectsFiltersAtEverySelectivity) {
 
 TEST_P(SparseSearch, PagesContainEachHitOnce) {
   Random random(3);
-  Pair pair;
-  pair.Fill(3000, GetParam().shape, &random);
+  IndexAndModel fixture;
+  fixture.Fill(3000, GetParam().shape, &random);
   const SparseVector query = RandomSparse({.vocabulary = 20, .terms_max = 20}, &random);
   SearchOptions options;
   options.label_less = std::less<>();
   options.k = 3000;
-  const std::vector<Hit> all = pair.model.Search(query, options);
+  const std::vector<Hit> all = fixture.model.Search(query, options);
   options.k = 37;
   std::vector<Hit> paged;
   for (;;) {
-    const auto hits = pair.index.Search(query, options);
+    const auto hits = fixture.index.Search(query, options);
     ASSERT_TRUE(hits.ok()) << hits.status();
     if (hits->empty()) break;
     paged.insert(paged.end(), hits->begin(), hits->end());
@@ -126,24 +126,24 @@ TEST_P(SparseSearch, PagesContainEachHitOnce) {
 
 TEST_P(SparseSearch, MatchesModelAfterUpdates) {
   Random random(4);
-  Pair pair;
+  IndexAndModel fixture;
   for (int round = 0; round < 8; ++round) {
-    pair.Fill(round % 2 == 0 ? 1500 : 300, GetParam().shape, &random);
-    const size_t left = round == 5 ? 0 : pair.slots.size() / 3;
-    while (pair.slots.size() > left) pair.DeleteAny(&random);
-    ExpectMatchesModel(pair.index, pair.model);
+    fixture.Fill(round % 2 == 0 ? 1500 : 300, GetParam().shape, &random);
+    const size_t left = round == 5 ? 0 : fixture.slots.size() / 3;
+    while (fixture.slots.size() > left) fixture.DeleteAny(&random);
+    ExpectMatchesModel(fixture.index, fixture.model);
     for (int i = 0; i < 10; ++i) {
-      pair.ExpectSame(RandomSparse(GetParam().shape, &random), SearchOptions{});
+      fixture.ExpectSame(RandomSparse(GetParam().shape, &random), SearchOptions{});
     }
   }
   // Slots are reused.
-  EXPECT_LE(pair.index.Stats().slot_count, 5000);
+  EXPECT_LE(fixture.index.Stats().slot_count, 5000);
 }
 
 // The float score must not depend on the order in which a search sums the terms.
 TEST(SparseIndexTest, ScoresAreIndependentOfSummationOrder) {
   Random random(5);
-  Pair pair;
+  IndexAndModel fixture;
   // These sums lie on or very close to the rounding boundary between two floats.
   const float tiny = std::ldexp(1.0f, -24);
   for (int i = 0; i < 5000; ++i) {
@@ -151,26 +151,26 @@ TEST(SparseIndexTest, ScoresAreIndependentOfSummationOrder) {
     if (random.Below(2) == 0) vector.push_back({2, tiny});
     if (random.Below(2) == 0) vector.push_back({3, std::ldexp(1.0f, -77)});
     if (random.Below(2) == 0) vector.push_back({4, -std::ldexp(1.0f, -78)});
-    pair.Put(vector, random.Below(1000));
+    fixture.Put(vector, random.Below(1000));
   }
   const SparseVector query = {{1, 1}, {2, 1}, {3, 1}, {4, 1}};
   SearchOptions options;
   options.label_less = std::less<>();
   for (const uint32_t k : {1, 10, 1000, 5000}) {
     options.k = k;
-    pair.ExpectSame(query, options);
+    fixture.ExpectSame(query, options);
   }
-  const auto hits = pair.index.Search(query, options);
+  const auto hits = fixture.index.Search(query, options);
   for (const Hit& hit : *hits) {
-    EXPECT_EQ(SparseProduct(query, pair.model.entries().at(hit.slot).vector), -hit.distance);
+    EXPECT_EQ(SparseProduct(query, fixture.model.entries().at(hit.slot).vector), -hit.distance);
   }
 }
 
 TEST(SparseIndexTest, CountTermsRespectsFilter) {
   Random random(8);
-  Pair pair;
-  pair.Fill(3000, {}, &random);
-  while (pair.slots.size() > 2000) pair.DeleteAny(&random);
+  IndexAndModel fixture;
+  fixture.Fill(3000, {}, &random);
+  while (fixture.slots.size() > 2000) fixture.DeleteAny(&random);
   const std::vector<uint32_t> terms = {0, 2, 4, 10, 1'000'000'000};
   SearchOptions options;
   options.filter = [](Slot slot) { return slot % 3 == 0; };
@@ -178,7 +178,7 @@ TEST(SparseIndexTest, CountTermsRespectsFilter) {
   for (const bool both : {false, true}) {
     if (both) options.filter_slots = slots;
     SparseIndex::TermCounts expected{.counts = std::vector<uint64_t>(terms.size())};
-    for (const auto& [slot, entry] : pair.model.entries()) {
+    for (const auto& [slot, entry] : fixture.model.entries()) {
       if (slot % 3 != 0 || (both && slot >= 2500)) continue;
       ++expected.live_count;
       for (const TermWeight& weight : entry.vector) {
@@ -186,7 +186,7 @@ TEST(SparseIndexTest, CountTermsRespectsFilter) {
         if (found != terms.end()) ++expected.counts[found - terms.begin()];
       }
     }
-    const auto term_counts = pair.index.CountTerms(terms, options);
+    const auto term_counts = fixture.index.CountTerms(terms, options);
     ASSERT_TRUE(term_counts.ok()) << term_counts.status();
     EXPECT_EQ(term_counts->counts, expected.counts);
     EXPECT_EQ(term_counts->live_count, expected.live_count);
@@ -195,26 +195,26 @@ TEST(SparseIndexTest, CountTermsRespectsFilter) {
 }
 
 TEST(SparseIndexTest, OnlyVectorsThatShareATermAreHits) {
-  Pair pair;
-  pair.Put({}, 1);
-  pair.Put({{7, 0}}, 2);  // The term counts as present despite its zero weight.
-  pair.Put({{8, 1}}, 3);
-  pair.Put({{7, -4}}, 4);
-  const auto hits = pair.index.Search(SparseVector{{7, 1}, {9, 1}}, SearchOptions{});
+  IndexAndModel fixture;
+  fixture.Put({}, 1);
+  fixture.Put({{7, 0}}, 2);  // The term counts as present despite its zero weight.
+  fixture.Put({{8, 1}}, 3);
+  fixture.Put({{7, -4}}, 4);
+  const auto hits = fixture.index.Search(SparseVector{{7, 1}, {9, 1}}, SearchOptions{});
   ASSERT_TRUE(hits.ok());
   ASSERT_EQ(hits->size(), 2);
   EXPECT_EQ((*hits)[0].label, 2);
   EXPECT_EQ((*hits)[1].label, 4);
-  EXPECT_TRUE(pair.index.Search(SparseVector{}, SearchOptions{})->empty());
-  ExpectMatchesModel(pair.index, pair.model);
+  EXPECT_TRUE(fixture.index.Search(SparseVector{}, SearchOptions{})->empty());
+  ExpectMatchesModel(fixture.index, fixture.model);
 }
 
 TEST(SparseIndexTest, ClampsOverflowingScores) {
   const float huge = std::numeric_limits<float>::max();
-  Pair pair;
-  pair.Put({{1, huge}}, 1);
-  pair.Put({{1, -huge}}, 2);
-  const auto hits = pair.index.Search(SparseVector{{1, huge}}, SearchOptions{});
+  IndexAndModel fixture;
+  fixture.Put({{1, huge}}, 1);
+  fixture.Put({{1, -huge}}, 2);
+  const auto hits = fixture.index.Search(SparseVector{{1, huge}}, SearchOptions{});
   ASSERT_EQ(hits->size(), 2);
   EXPECT_EQ((*hits)[0].distance, -huge);
   EXPECT_EQ((*hits)[1].distance, huge);
@@ -239,8 +239,8 @@ TEST(SparseIndexTest, RejectsInvalidInputAndPutWhenFull) {
 
 TEST(SparseIndexTest, SearchRespectsCancellationAndDeadline) {
   Random random(6);
-  Pair pair;
-  pair.Fill(100, {}, &random);
+  IndexAndModel fixture;
+  fixture.Fill(100, {}, &random);
   const SparseVector query = {{0, 1}, {2, 1}};
   const std::atomic<bool> cancelled{true};
   Budget cancelled_budget({.cancelled = &cancelled});
@@ -248,7 +248,7 @@ TEST(SparseIndexTest, SearchRespectsCancellationAndDeadline) {
   const auto search_with = [&](Budget* budget) {
     const BudgetScope scope(budget);
     EXPECT_FALSE(CheckBudget().ok());
-    return ReasonOf(pair.index.Search(query, {}).status());
+    return ReasonOf(fixture.index.Search(query, {}).status());
   };
   EXPECT_EQ(search_with(&cancelled_budget), Reason::kCancelled);
   EXPECT_EQ(search_with(&expired), Reason::kDeadlineExceeded);
@@ -256,21 +256,21 @@ TEST(SparseIndexTest, SearchRespectsCancellationAndDeadline) {
 
 TEST(SparseIndexTest, MemoryOfDeletedVectorsIsFreed) {
   Random random(7);
-  Pair pair;
-  const uint64_t before = pair.index.Stats().memory_bytes;
+  IndexAndModel fixture;
+  const uint64_t before = fixture.index.Stats().memory_bytes;
   constexpr size_t kCount = 5000;
-  pair.Fill(kCount, {.vocabulary = 30'000, .terms_max = 200}, &random);
+  fixture.Fill(kCount, {.vocabulary = 30'000, .terms_max = 200}, &random);
   uint64_t postings = 0;
-  for (const auto& [slot, entry] : pair.model.entries()) postings += entry.vector.size();
-  const uint64_t full = pair.index.Stats().memory_bytes;
+  for (const auto& [slot, entry] : fixture.model.entries()) postings += entry.vector.size();
+  const uint64_t full = fixture.index.Stats().memory_bytes;
   // Half of this is the overhead of about 20,000 terms with 20 postings each.
   EXPECT_LT(full, postings * 18);
-  while (!pair.slots.empty()) pair.DeleteAny(&random);
-  EXPECT_EQ(pair.index.Stats().deleted_count, kCount);
-  while (pair.index.Consolidate()) {
+  while (!fixture.slots.empty()) fixture.DeleteAny(&random);
+  EXPECT_EQ(fixture.index.Stats().deleted_count, kCount);
+  while (fixture.index.Consolidate()) {
   }
-  EXPECT_EQ(pair.index.Stats().deleted_count, 0);
-  EXPECT_LT(pair.index.Stats().memory_bytes, before + full / 5);
+  EXPECT_EQ(fixture.index.Stats().deleted_count, 0);
+  EXPECT_LT(fixture.index.Stats().memory_bytes, before + full / 5);
 }
 
 }  // namespace
