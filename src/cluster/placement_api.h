@@ -201,8 +201,8 @@ struct HeartbeatResponse {
 // can distinguish a directory restored from an older copy from one that recovered from a crash.
 struct StoreGeneration {
   uint64_t number = 0;  // 0 if never advanced.
-  uint64_t mark =
-      0;  // A random nonce, because a copy of the directory would reach the same `number`.
+  // A random nonce, because a copy of the directory would reach the same `number`.
+  uint64_t mark = 0;
   uint64_t previous_mark = 0;  // The nonce of generation `number` - 1.
 
   bool operator==(const StoreGeneration&) const = default;

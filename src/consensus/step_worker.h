@@ -23,6 +23,7 @@ namespace vectron::consensus {
 // Drives a set of groups in rounds, like a TiKV raftstore thread. Each round delivers all pending
 // events to the groups, then emits their combined output as one message batch per peer and one log
 // batch. Groups without events cost nothing.
+//
 // Linearizable reads are batched across groups (ADR 68). A read batch requests the read indexes of
 // all waiting reads in one round, so they share one packet per peer. Reads that arrive meanwhile
 // wait for the next batch, and do not wake the worker.

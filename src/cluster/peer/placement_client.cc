@@ -335,7 +335,7 @@ void PlacementClient::Start(Kind kind, Deadline deadline,
 void PlacementClient::CreateCollection(CollectionSettings settings, Deadline deadline,
                                        Callback<CollectionInfo> done) {
   Start<CollectionInfo>(
-      Kind::kMutating, deadline,
+      Kind::kMutation, deadline,
       [settings = std::move(settings), deadline](PlacementApi& api, auto responder) {
         api.CreateCollection(settings, deadline, std::move(responder));
       },
@@ -344,7 +344,7 @@ void PlacementClient::CreateCollection(CollectionSettings settings, Deadline dea
 
 void PlacementClient::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
   Start<bool>(
-      Kind::kMutating, deadline,
+      Kind::kMutation, deadline,
       [name = std::move(name), deadline](PlacementApi& api, auto responder) {
         api.DropCollection(name, deadline, std::move(responder));
       },
@@ -377,7 +377,7 @@ void PlacementClient::WatchMap(uint64_t known_version, Deadline deadline,
 void PlacementClient::ChangeCluster(ClusterChange change, Deadline deadline,
                                     Callback<uint64_t> done) {
   Start<uint64_t>(
-      Kind::kMutating, deadline,
+      Kind::kMutation, deadline,
       [change = std::move(change), deadline](PlacementApi& api, auto responder) {
         api.ChangeCluster(change, deadline, std::move(responder));
       },

@@ -70,7 +70,7 @@ class PlacementClient final : public PlacementApi {
   enum class Kind {
     kRead,      // Hedged across members.
     kWatch,     // A long poll. Tries each member once, so that the caller learns of an outage.
-    kMutating,  // Retried only if it definitely was not applied.
+    kMutation,  // Retried only if it definitely was not applied.
   };
 
   template <typename Response>

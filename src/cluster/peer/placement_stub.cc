@@ -15,18 +15,18 @@ template <typename Request, typename Response>
 void PlacementStub::Call(std::string_view method, Kind kind, Deadline deadline,
                          const Request& request, Callback<Response> done) {
   const PeerCallOptions options{
-      .method = method, .deadline = deadline, .is_mutation = kind == Kind::kMutating};
+      .method = method, .deadline = deadline, .is_mutation = kind == Kind::kMutation};
   send_(options, Encode(request), PeerChannels::DecodingCallback(options, std::move(done)));
 }
 
 void PlacementStub::CreateCollection(CollectionSettings settings, Deadline deadline,
                                      Callback<CollectionInfo> done) {
-  Call("/vectron.peer.Placement/CreateCollection", Kind::kMutating, deadline, settings,
+  Call("/vectron.peer.Placement/CreateCollection", Kind::kMutation, deadline, settings,
        std::move(done));
 }
 
 void PlacementStub::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
-  Call("/vectron.peer.Placement/DropCollection", Kind::kMutating, deadline, name, std::move(done));
+  Call("/vectron.peer.Placement/DropCollection", Kind::kMutation, deadline, name, std::move(done));
 }
 
 void PlacementStub::GetMap(Deadline deadline, Callback<ClusterMapPtr> done) {
@@ -40,7 +40,7 @@ void PlacementStub::WatchMap(uint64_t known_version, Deadline deadline,
 
 void PlacementStub::ChangeCluster(ClusterChange change, Deadline deadline,
                                   Callback<uint64_t> done) {
-  Call("/vectron.peer.Placement/ChangeCluster", Kind::kMutating, deadline, change, std::move(done));
+  Call("/vectron.peer.Placement/ChangeCluster", Kind::kMutation, deadline, change, std::move(done));
 }
 
 // Registration is idempotent, so it is treated as a read.

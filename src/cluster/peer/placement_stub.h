@@ -31,7 +31,7 @@ class PlacementStub final : public PlacementApi {
   void GetStatus(Deadline deadline, Callback<ClusterStatus> done) override;
 
  private:
-  enum class Kind { kRead, kMutating };
+  enum class Kind { kRead, kMutation };
 
   template <typename Request, typename Response>
   void Call(std::string_view method, Kind kind, Deadline deadline, const Request& request,

@@ -18,8 +18,8 @@ struct ForwardRequest {
   NodeId node;
   StoreId store;  // Needed because node ids are not unique across clusters.
   std::string method;
-  std::string request;  // Serialized.
-  bool is_mutation = false;
+  std::string request;       // Serialized.
+  bool is_mutation = false;  // See PeerCallOptions.
 };
 
 struct ForwardResponse {
