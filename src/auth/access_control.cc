@@ -96,7 +96,7 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
 
 // The time of the lookup depends only on the hash, so it does not leak the secret.
 Status AccessControl::IdentifyNamedKey(const std::string& hash, Principal* principal) {
-  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, options_.gateway->KeyMap());
+  VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, options_.gateway->MapForAuth());
   const auto found = map->api_keys.find(hash);
   if (found == map->api_keys.end()) return UnknownKey();
   const ApiKey& key = found->second;

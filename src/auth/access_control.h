@@ -47,7 +47,7 @@ class AccessControl {
   explicit AccessControl(AccessControlOptions options);
 
   // Identifies the sender of one request and counts it toward their rate limit. Does not block.
-  // Errors: UNAUTHENTICATED, RATE_LIMITED, and for a named key those of Gateway::KeyMap.
+  // Errors: UNAUTHENTICATED, RATE_LIMITED, and for a named key those of Gateway::MapForAuth.
   StatusOr<std::shared_ptr<Session>> Authenticate(const RequestHead& head);
 
   bool requires_credentials() const { return requires_credentials_.load(); }

@@ -165,7 +165,7 @@ void Session::AttachGuard(Access access, const std::string& collection, RequestO
   const bool is_write =
       access == Access::kWrite || options->origin == RequestOptions::Origin::kFilteredWrite;
   options->guard = {shared_from_this(), is_write ? &write_guard_ : &read_guard_};
-  if (tenant_.has_value()) options->stages = this;
+  if (tenant_.has_value()) options->stage_gateway = this;
   *done = WithDenialAudit(collection, std::move(*done));
 }
 
@@ -500,7 +500,7 @@ void Session::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done)
   gateway_.ListApiKeys(deadline, std::move(done));
 }
 
-StatusOr<cluster::ClusterMapPtr> Session::KeyMap() const {
+StatusOr<cluster::ClusterMapPtr> Session::MapForAuth() const {
   return MakeError(Reason::kPermissionDenied, "requests cannot read the hashes of API keys");
 }
 

@@ -75,7 +75,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
                     Callback<gateway::CompactReport> done) override;
   void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
   // Always denied: only AccessControl reads the keys' hashes.
-  StatusOr<cluster::ClusterMapPtr> KeyMap() const override;
+  StatusOr<cluster::ClusterMapPtr> MapForAuth() const override;
   NodeId node() const override { return gateway_.node(); }
 
  private:

@@ -10,14 +10,15 @@
 
 namespace vectron {
 
-// Like std::partial_sort, but in steps that charge this thread's budget, so that a request can stop
-// in the middle of a long sort. Returns false, with the elements in any order, if it must stop.
+// Like std::partial_sort, but works in steps that charge this thread's budget, so that a request
+// can stop in the middle of a long sort. Returns false, with the elements in any order, if it must
+// stop.
 template <typename Iterator, typename Less>
 bool ChargedSort(Iterator first, Iterator middle, Iterator last, const Less& less) {
-  constexpr ptrdiff_t kStepCountMax = 16'384;
+  constexpr ptrdiff_t kElementsPerStepMax = 16'384;
   if (first >= middle) return true;
   if (!ChargeWork(static_cast<uint64_t>(last - first) * work::kStep)) return false;
-  if (middle - first <= kStepCountMax) {
+  if (middle - first <= kElementsPerStepMax) {
     middle == last ? std::sort(first, last, std::cref(less))
                    : std::partial_sort(first, middle, last, std::cref(less));
     return true;

@@ -37,7 +37,7 @@ enum class Reason {
   kShardNotFound,       // This worker does not host the shard.
   kUnavailable,         // No node can serve the request now. It had no effect.
   kOutcomeUnknown,      // A write may have been applied, or may still be applied.
-  kOutcomeForgotten,    // Like kOutcomeUnknown, but no retry can reveal the outcome.
+  kOutcomeForgotten,    // Like kOutcomeUnknown, but the stored result expired. Not retryable.
   kOverloaded,          // Rejected without effect. See the detail "retry_after_ms".
   kDiskFull,            // Rejected without effect.
   kMemoryFull,          // A node is near its memory limit. Rejected without effect.

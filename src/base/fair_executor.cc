@@ -44,7 +44,7 @@ void FairExecutor::Leave() {
 bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandoned) {
   MutexLock lock(mutex_);
   if (stopping_) return false;
-  std::list<Queued>& queue = lanes_[tenant].queue;
+  std::list<Queued>& queue = tenants_[tenant].queue;
   if (queue.size() >= options_.queue_count_max) return false;
   if (queue.empty()) waiting_.push_back(tenant);
   queue.push_back({std::move(task), std::move(is_abandoned)});
@@ -61,7 +61,7 @@ std::optional<Tenant> FairExecutor::NextTenant() const {
   const int extra_left = options_.concurrency + options_.extra_thread_count_max - task_count_;
   for (const Tenant tenant : waiting_) {
     const int reserved = tenant == kSystemTenant ? 0 : 1;
-    if (extra_left > reserved && lanes_.at(tenant).running_count == 0) return tenant;
+    if (extra_left > reserved && tenants_.at(tenant).running_count == 0) return tenant;
   }
   return std::nullopt;
 }
@@ -88,8 +88,8 @@ void FairExecutor::Run() {
     task = nullptr;
     mutex_.Lock();
     --task_count_;
-    Lane& lane = lanes_.at(tenant);
-    if (--lane.running_count == 0 && lane.queue.empty()) lanes_.erase(tenant);
+    TenantState& state = tenants_.at(tenant);
+    if (--state.running_count == 0 && state.queue.empty()) tenants_.erase(tenant);
   }
   wake_.NotifyAll();
 }
@@ -110,12 +110,12 @@ FairExecutor::Task FairExecutor::Take(Tenant* tenant) {
     }
   }
   *tenant = *next;
-  Lane& lane = lanes_.at(*tenant);
-  Task task = std::move(lane.queue.front().task);
-  lane.queue.pop_front();
+  TenantState& state = tenants_.at(*tenant);
+  Task task = std::move(state.queue.front().task);
+  state.queue.pop_front();
   waiting_.erase(std::find(waiting_.begin(), waiting_.end(), *tenant));
-  if (!lane.queue.empty()) waiting_.push_back(*tenant);
-  ++lane.running_count;
+  if (!state.queue.empty()) waiting_.push_back(*tenant);
+  ++state.running_count;
   ++task_count_;
   return task;
 }
@@ -123,15 +123,16 @@ FairExecutor::Task FairExecutor::Take(Tenant* tenant) {
 void FairExecutor::RunAbandoned() {
   std::list<Queued> abandoned;
   for (const Tenant tenant : std::exchange(waiting_, {})) {
-    Lane& lane = lanes_.at(tenant);
-    for (auto next = lane.queue.begin(); next != lane.queue.end();) {
+    TenantState& state = tenants_.at(tenant);
+    for (auto next = state.queue.begin(); next != state.queue.end();) {
       const auto it = next++;
-      if (it->is_abandoned && it->is_abandoned()) abandoned.splice(abandoned.end(), lane.queue, it);
+      if (it->is_abandoned && it->is_abandoned())
+        abandoned.splice(abandoned.end(), state.queue, it);
     }
-    if (!lane.queue.empty()) {
+    if (!state.queue.empty()) {
       waiting_.push_back(tenant);
-    } else if (lane.running_count == 0) {
-      lanes_.erase(tenant);
+    } else if (state.running_count == 0) {
+      tenants_.erase(tenant);
     }
   }
   mutex_.Unlock();
@@ -158,7 +159,7 @@ size_t FairExecutor::running_count() const {
 size_t FairExecutor::queue_length() const {
   MutexLock lock(mutex_);
   size_t length = 0;
-  for (const auto& [tenant, lane] : lanes_) length += lane.queue.size();
+  for (const auto& [tenant, state] : tenants_) length += state.queue.size();
   return length;
 }
 

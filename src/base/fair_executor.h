@@ -31,8 +31,8 @@ Tenant TenantOf(std::string_view collection);
 //
 // Each tenant has its own queue, and the queues are served round robin while fewer than
 // `concurrency` tasks run. Beyond that, a tenant with no running task starts one on an extra
-// thread, and the kernel divides the cores. One extra thread is reserved for kSystemTenant.
-// Extra threads are created on demand. Thread-safe. Tasks must not throw.
+// thread, and the OS scheduler shares the cores among the threads. One extra thread is reserved for
+// kSystemTenant. Extra threads are created on demand. Thread-safe. Tasks must not throw.
 class FairExecutor {
  public:
   struct Options {
@@ -71,7 +71,7 @@ class FairExecutor {
 
   // Returns false, leaving `task` with the caller, if the tenant's queue is full or the executor
   // has stopped. `is_abandoned` is polled under the executor's lock while the task waits. Once it
-  // is true the task runs out of turn, and should do no more than report its timeout.
+  // is true, the task runs ahead of the queue and should only report its timeout.
   [[nodiscard]] bool TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandoned = nullptr);
 
   // Runs the queued tasks, then joins the threads. Idempotent; not to be called from a task.
@@ -86,7 +86,7 @@ class FairExecutor {
     IsAbandoned is_abandoned;
   };
   // Exists while its tenant has queued or running tasks.
-  struct Lane {
+  struct TenantState {
     std::list<Queued> queue;
     int running_count = 0;
   };
@@ -106,7 +106,7 @@ class FairExecutor {
   const Options options_;
   mutable Mutex mutex_;
   CondVar wake_;
-  std::map<Tenant, Lane> lanes_ ABSL_GUARDED_BY(mutex_);
+  std::map<Tenant, TenantState> tenants_ ABSL_GUARDED_BY(mutex_);
   // Tenants with queued tasks, in serving order.
   std::deque<Tenant> waiting_ ABSL_GUARDED_BY(mutex_);
   int task_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Tasks running on the executor's threads.

@@ -112,7 +112,7 @@ TEST_F(SaturatedExecutorTest, LastThreadIsReservedForSystemTenant) {
   EXPECT_EQ(executor_.queue_length(), 1u);
 }
 
-TEST_F(SaturatedExecutorTest, AbandonedTaskRunsOutOfTurn) {
+TEST_F(SaturatedExecutorTest, AbandonedTaskSkipsTheQueue) {
   ASSERT_TRUE(Starts(SubmitBlocking(1)));
   const auto task = SubmitBlocking(1, [this] { return abandoned_.load(); });
   EXPECT_EQ(executor_.queue_length(), 1u);

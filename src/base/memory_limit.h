@@ -46,7 +46,7 @@ class MemoryLimit {
   uint64_t GrowthBytesLeft() const;
   // Returns MEMORY_FULL unless `bytes` is less than GrowthBytesLeft.
   Status CheckGrowth(uint64_t bytes) const;
-  // Changes one owner's share of the memory that is free now but that a restart would need.
+  // Updates one caller's contribution to the extra memory that a restart would need.
   void ChangeRestartBytes(uint64_t from_bytes, uint64_t to_bytes) {
     restart_bytes_ += to_bytes - from_bytes;
   }

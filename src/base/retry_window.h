@@ -18,7 +18,8 @@ inline Status Recovering(std::string_view message) {
   return MakeError(Reason::kUnavailable, message, {{kRecoveringDetail, "true"}});
 }
 
-// Ends the retries of a request that cannot succeed, long before its deadline.
+// Limits the total time spent retrying, so that a request that cannot succeed fails long before its
+// deadline.
 //
 // Only time between failed attempts counts. An attempt in flight is never interrupted, and a
 // replica that is starting or Recovering() resets the window, so slow requests are limited by their

@@ -98,14 +98,14 @@ StatusOr<VectorFile> VectorFile::Open(const std::string& path) {
   const std::string_view extension =
       std::string_view(path).substr(path.size() < 6 ? path.size() : path.size() - 6);
   VectorFile result;
-  result.bytes_ = extension == ".bvecs";
-  if (!result.bytes_ && extension != ".fvecs") {
+  result.is_uint8_ = extension == ".bvecs";
+  if (!result.is_uint8_ && extension != ".fvecs") {
     return InvalidArgument(fmt::format("{}: expected a .fvecs or .bvecs file", path));
   }
   VECTRON_ASSIGN_OR_RETURN(result.file_, MappedFile::Open(path));
   VECTRON_ASSIGN_OR_RETURN(
       const Shape shape,
-      CheckRecords(*result.file_, path, result.bytes_ ? sizeof(uint8_t) : sizeof(float)));
+      CheckRecords(*result.file_, path, result.is_uint8_ ? sizeof(uint8_t) : sizeof(float)));
   result.count_ = shape.count;
   result.dimension_ = shape.width;
   return result;
@@ -114,9 +114,9 @@ StatusOr<VectorFile> VectorFile::Open(const std::string& path) {
 void VectorFile::CopyRow(size_t row, std::span<float> out) const {
   VECTRON_CHECK(row < count_);
   VECTRON_CHECK(out.size() == dimension_);
-  const size_t component_bytes = bytes_ ? sizeof(uint8_t) : sizeof(float);
+  const size_t component_bytes = is_uint8_ ? sizeof(uint8_t) : sizeof(float);
   const char* record = file_->data() + row * (kDimensionBytes + dimension_ * component_bytes);
-  if (!bytes_) {
+  if (!is_uint8_) {
     std::memcpy(out.data(), record + kDimensionBytes, dimension_ * sizeof(float));
     return;
   }

@@ -50,7 +50,7 @@ class VectorFile {
   std::unique_ptr<MappedFile> file_;
   size_t count_ = 0;
   uint32_t dimension_ = 0;
-  bool bytes_ = false;  // True for uint8 components, false for float32.
+  bool is_uint8_ = false;  // True for uint8 components, false for float32.
 };
 
 // The rows of an .ivecs file. In a ground truth file, row i lists the true neighbors of query i,

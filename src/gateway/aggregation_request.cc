@@ -27,9 +27,9 @@ AggregationOperation::AggregationOperation(std::string collection, AggregationQu
       reply_(std::move(reply)) {}
 
 Status AggregationOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
-  VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) {
+  VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeChecker& strict) {
     const auto* field = std::get_if<FieldAggregation>(&query_.spec);
-    return strict.Read(field == nullptr ? 0 : field->limit, query_.filter);
+    return strict.CheckRead(field == nullptr ? 0 : field->limit, query_.filter);
   }));
   return ValidateAggregation(info.config, query_);
 }

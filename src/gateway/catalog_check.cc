@@ -12,7 +12,7 @@ namespace {
 
 // Long enough to outlast a placement leader election.
 constexpr std::chrono::seconds kMapTimeout{8};
-// The timeout for one source of confirmation when another can be tried next.
+// The timeout for confirming with placement or the shards when the other can still be tried.
 constexpr std::chrono::seconds kFallbackAfter{2};
 constexpr std::chrono::milliseconds kCachePollPeriod{50};
 
@@ -51,8 +51,9 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
   RunOperation(core, std::move(read));
 }
 
-// Returns a map with the marked collection as it was just before its fence was raised. A shard that
-// admits this map has not committed the fence, so the change cannot have been committed either.
+// Returns a map in which a collection with a pending change is as it was just before its fence was
+// raised. A shard that admits this map has not committed the fence, so the change cannot have been
+// committed either.
 CachedMap BeforeFence(const cluster::CollectionInfo& fenced_collection, const std::string& name) {
   const Fence& fence = fenced_collection.shards.front().fence;
   auto map = std::make_shared<cluster::ClusterMap>();
@@ -63,7 +64,7 @@ CachedMap BeforeFence(const cluster::CollectionInfo& fenced_collection, const st
 }
 
 // Waits for the current map from placement, or responds with null as soon as the cached map
-// supersedes `known`.
+// supersedes `cached_map`.
 class MapWait : public std::enable_shared_from_this<MapWait> {
  public:
   MapWait(Core* core, CachedMap cached_map, Callback<cluster::ClusterMapPtr> done)
@@ -99,8 +100,8 @@ class MapWait : public std::enable_shared_from_this<MapWait> {
   std::atomic<bool> is_finished_{false};
 };
 
-// ConfirmName for a snapshot that the shards cannot confirm. Replaces it with the current map or,
-// while placement is down, with a cached one that is good enough.
+// Implements ConfirmName for a snapshot that the shards cannot confirm. Replaces it with the
+// current map or, while placement is down, with a newer cached map that is usable for `name`.
 void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& options,
                    Deadline deadline, Callback<bool> done) {
   const CachedMap cached = core->routing().Cached();
@@ -121,7 +122,8 @@ void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& op
     std::make_shared<MapWait>(core, cached, std::move(on_map))->Start(deadline);
   };
   const CollectionView view = FindCollectionInMap(cached.map, name);
-  if (!cached.is_placement_down || !view || MarkOf(*view.info, name) == FenceScope::kNone) {
+  if (!cached.is_placement_down || !view ||
+      PendingChangeScope(*view.info, name) == FenceScope::kNone) {
     return on_probed(false);
   }
   ProbeShards(core, name, BeforeFence(*view.info, name), options, std::move(on_probed));

@@ -5,15 +5,17 @@
 namespace vectron::gateway {
 namespace {
 
-// A marked map passes the first fence both before and after the change commits. Only a change of
-// settings has a second fence, which rejects that map before the change is acknowledged.
-bool IsUsable(FenceScope mark, const CachedMap& cached) {
-  return mark == FenceScope::kNone || (mark == FenceScope::kSettings && cached.is_placement_down);
+// A map with a pending change passes the first fence both before and after the change commits, so
+// the shards cannot confirm it. Only a settings change has a second fence, which rejects that map
+// before the change is acknowledged.
+bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
+  return pending_scope == FenceScope::kNone ||
+         (pending_scope == FenceScope::kSettings && cached.is_placement_down);
 }
 
 }  // namespace
 
-FenceScope MarkOf(const cluster::CollectionInfo& collection, const std::string& name) {
+FenceScope PendingChangeScope(const cluster::CollectionInfo& collection, const std::string& name) {
   const FenceScope routing =
       collection.config.name == name ? FenceScope::kAll : FenceScope::kAliases;
   if (ScopeIncludes(collection.changing, routing)) return FenceScope::kAll;
@@ -32,10 +34,10 @@ CatalogSnapshot::Resolution CatalogSnapshot::Resolve(const std::string& name,
     resolved.is_usable = true;
     return resolved;
   }
-  const FenceScope mark = MarkOf(*resolved.collection.info, name);
+  const FenceScope pending_scope = PendingChangeScope(*resolved.collection.info, name);
   resolved.stamp = {cached_.map->version, resolved.collection->config.name != name};
-  resolved.is_usable = IsUsable(mark, cached_);
-  resolved.is_provisional = resolved.is_usable && mark != FenceScope::kNone;
+  resolved.is_usable = IsUsable(pending_scope, cached_);
+  resolved.is_provisional = resolved.is_usable && pending_scope != FenceScope::kNone;
   return resolved;
 }
 
@@ -74,7 +76,7 @@ bool CatalogSnapshot::Advance(const std::string& name, const CachedMap& cached) 
     if (!cached.Supersedes(cached_)) return false;
   }
   const CollectionView view = FindCollectionInMap(cached.map, name);
-  if (!view || !IsUsable(MarkOf(*view.info, name), cached)) return false;
+  if (!view || !IsUsable(PendingChangeScope(*view.info, name), cached)) return false;
   Reset(cached);
   return true;
 }

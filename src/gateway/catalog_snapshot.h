@@ -11,9 +11,9 @@
 
 namespace vectron::gateway {
 
-// The part of the collection's mark that concerns requests for `name`, its name or an alias: kNone,
-// kSettings, or kAll if the name may cease to refer to it.
-FenceScope MarkOf(const cluster::CollectionInfo& collection, const std::string& name);
+// Returns how the collection's pending change affects requests for `name`, which is its name or an
+// alias: kNone, kSettings, or kAll if the name may stop referring to the collection.
+FenceScope PendingChangeScope(const cluster::CollectionInfo& collection, const std::string& name);
 
 // The single version of the metadata that all stages of a client request use (docs/adr/0048).
 //
@@ -37,8 +37,9 @@ class CatalogSnapshot {
     bool is_confirmed = false;
     // True if the name is confirmed or the shards' fences can confirm it, so requests may be sent.
     bool is_usable = false;
-    // Usable only because placement is down. The settings may have a successor that is committed
-    // but not acknowledged, so points may be read and written, but the settings not be reported.
+    // Usable only because placement is down. Newer settings may be committed but not yet
+    // acknowledged, so points may be read and written, but the settings must not be returned to the
+    // client.
     bool is_provisional = false;
   };
 

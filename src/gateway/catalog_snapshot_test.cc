@@ -6,7 +6,7 @@
 namespace vectron::gateway {
 namespace {
 
-// kName is an alias of "blue", and the gateway's watch delivers no further map.
+// kName is an alias of "blue", and the gateway's watch is paused, so its cached map becomes stale.
 class StaleGatewayTest : public GatewayFixture {
  protected:
   void SetUp() override {
@@ -45,7 +45,7 @@ class StaleGatewayTest : public GatewayFixture {
     for (const size_t number : {0, 1}) cluster_.FenceShard(Blue(number));
   }
   // Publishes the map that begins a change of "blue".
-  void Mark(FenceScope scope) {
+  void BeginChange(FenceScope scope) {
     cluster_.EditMap([&](cluster::ClusterMap& map) {
       cluster::CollectionInfo& blue = map.collections.at("blue");
       blue.changing = scope;
@@ -60,7 +60,7 @@ class StaleGatewayTest : public GatewayFixture {
       map.collections.at("green").aliases = std::exchange(map.collections.at("blue").aliases, {});
     });
   }
-  void Switch() {
+  void FenceAndMoveAlias() {
     FenceBlue();
     MoveAlias();
   }
@@ -75,8 +75,8 @@ class StaleGatewayTest : public GatewayFixture {
 };
 
 TEST_F(StaleGatewayTest, FencedWriteGoesToNewCollection) {
-  Switch();
-  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  FenceAndMoveAlias();
+  EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(PointsIn("blue"), 0u);
   EXPECT_EQ(PointsIn("green"), 20u);
 }
@@ -84,7 +84,7 @@ TEST_F(StaleGatewayTest, FencedWriteGoesToNewCollection) {
 TEST_F(StaleGatewayTest, WriteAdmittedByOneShardStaysInItsCollection) {
   cluster_.FenceShard(Blue(0));
   MoveAlias();
-  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(PointsIn("blue"), 20u);
   EXPECT_EQ(PointsIn("green"), 0u);
 }
@@ -92,7 +92,7 @@ TEST_F(StaleGatewayTest, WriteAdmittedByOneShardStaysInItsCollection) {
 TEST_F(StaleGatewayTest, MapWithPendingChangeIsNotTrusted) {
   FenceBlue();
   cluster_.EditMap([](auto& map) { map.collections.at("blue").changing = FenceScope::kAliases; });
-  EXPECT_EQ(Write(Line(0, 5))->status, OkStatus());
+  EXPECT_EQ(Write(PointsOnLine(0, 5))->status, OkStatus());
   MoveAlias();
   EXPECT_EQ(Count(), 0u);
   EXPECT_EQ(PointsIn("blue"), 5u);
@@ -101,9 +101,9 @@ TEST_F(StaleGatewayTest, MapWithPendingChangeIsNotTrusted) {
 TEST_F(StaleGatewayTest, BatchStaysInOneCollection) {
   int step = 0;
   const auto report = Await<BatchReport>([&](auto done) {
-    RunWrites(gateway_.get(), kName, {{Line(0, 10)}, {Line(10, 10)}}, {}, std::move(done),
-              [&](Callback<WriteReport> on_written) {
-                if (++step == 2) Switch();
+    RunWrites(gateway_.get(), kName, {{PointsOnLine(0, 10)}, {PointsOnLine(10, 10)}}, {},
+              std::move(done), [&](Callback<WriteReport> on_written) {
+                if (++step == 2) FenceAndMoveAlias();
                 EXPECT_EQ(List(), OkStatus());
                 return on_written;
               });
@@ -113,15 +113,15 @@ TEST_F(StaleGatewayTest, BatchStaysInOneCollection) {
 }
 
 TEST_F(StaleGatewayTest, MultiStageQueryStaysInOneCollection) {
-  ASSERT_EQ(Write(Line(0, 20))->status, OkStatus());
-  cluster_.AfterRead(Blue(0), [&] { Switch(); });
+  ASSERT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
+  cluster_.AfterRead(Blue(0), [&] { FenceAndMoveAlias(); });
   const uint64_t id = cluster_.IdsOn(Blue(0)).front().number();
   EXPECT_EQ(NearPoint(id)->results[0].size(), 10u);
   EXPECT_EQ(ReasonOf(NearPoint(id).status()), Reason::kPointNotFound);
 }
 
 TEST_F(StaleGatewayTest, EnablingAndDisablingStrictModeApplyImmediately) {
-  ASSERT_EQ(Write(Line(0, 20))->status, OkStatus());
+  ASSERT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   const std::function<Status()> reads[] = {[&] { return NearPoint(1).status(); },
                                            [&] { return Scroll({.limit = 10}).status(); }};
   for (const auto& read : reads) {
@@ -133,14 +133,14 @@ TEST_F(StaleGatewayTest, EnablingAndDisablingStrictModeApplyImmediately) {
 }
 
 TEST_F(StaleGatewayTest, ServesOnlyShardConfirmedRequestsWithoutPlacement) {
-  cluster_.FailMaps(MakeError(Reason::kUnavailable, "down"));
-  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  cluster_.FailGetMap(MakeError(Reason::kUnavailable, "down"));
+  EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(NearPoint(1).status(), OkStatus());
   EXPECT_EQ(Find(), OkStatus());
   EXPECT_EQ(ReasonOf(Write(UpsertPoints{{MakePoint(1, {1})}}).status()), Reason::kInvalidArgument);
-  Switch();
+  FenceAndMoveAlias();
   for (const Status& status :
-       {Write(Line(20, 5)).status(), NearPoint(1).status(), Find(), List()}) {
+       {Write(PointsOnLine(20, 5)).status(), NearPoint(1).status(), Find(), List()}) {
     EXPECT_EQ(ReasonOf(status), Reason::kUnavailable) << status;
   }
   EXPECT_EQ(PointsIn("blue"), 20u);
@@ -148,40 +148,40 @@ TEST_F(StaleGatewayTest, ServesOnlyShardConfirmedRequestsWithoutPlacement) {
 
 TEST_F(StaleGatewayTest, PointsStayAvailableWhenPlacementStopsDuringAChangeOfSettings) {
   FenceBlue();
-  Mark(FenceScope::kSettings);
+  BeginChange(FenceScope::kSettings);
   cluster_.StopPlacement();
-  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(NearPoint(1).status(), OkStatus());
   EXPECT_EQ(Count(), 20u);
-  EXPECT_EQ(ReasonOf(Find()), Reason::kUnavailable);  // The settings are in doubt.
+  EXPECT_EQ(ReasonOf(Find()), Reason::kUnavailable);  // The settings may be outdated.
 }
 
-TEST_F(StaleGatewayTest, SecondFenceEndsTheUseOfOldSettings) {
+TEST_F(StaleGatewayTest, SecondFenceRejectsOldSettings) {
   FenceBlue();
-  Mark(FenceScope::kSettings);
+  BeginChange(FenceScope::kSettings);
   cluster_.StopPlacement();
-  ASSERT_EQ(Write(Line(0, 20))->status, OkStatus());
+  ASSERT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   FenceBlue();
-  EXPECT_EQ(ReasonOf(Write(Line(20, 5)).status()), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(Write(PointsOnLine(20, 5)).status()), Reason::kUnavailable);
   EXPECT_EQ(PointsIn("blue"), 20u);
 }
 
-TEST_F(StaleGatewayTest, AliasChangeIsInDoubtOnlyOnceEveryShardIsFenced) {
+TEST_F(StaleGatewayTest, PendingAliasChangeBlocksRequestsOnlyOnceEveryShardIsFenced) {
   cluster_.FenceShard(Blue(0));
-  Mark(FenceScope::kAliases);
+  BeginChange(FenceScope::kAliases);
   cluster_.StopPlacement();
-  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(NearPoint(1).status(), OkStatus());
   EXPECT_EQ(Find(), OkStatus());
   cluster_.FenceShard(Blue(1));
-  EXPECT_EQ(ReasonOf(Write(Line(20, 5)).status()), Reason::kUnavailable);
+  EXPECT_EQ(ReasonOf(Write(PointsOnLine(20, 5)).status()), Reason::kUnavailable);
   EXPECT_EQ(PointsIn("blue"), 20u);
 }
 
-TEST_F(StaleGatewayTest, LearnsOfASwitchFromOtherNodes) {
-  Switch();
+TEST_F(StaleGatewayTest, GetsAliasChangeFromPeersWhilePlacementIsDown) {
+  FenceAndMoveAlias();
   cluster_.StopPlacement();
-  EXPECT_EQ(Write(Line(0, 20))->status, OkStatus());
+  EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   EXPECT_EQ(PointsIn("green"), 20u);
 }
 

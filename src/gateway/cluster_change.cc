@@ -73,8 +73,8 @@ Status CheckAliasChanges(const std::vector<cluster::AliasChange>& changes) {
                      fmt::format("the request has {} alias changes, the limit is {}",
                                  changes.size(), cluster::kAliasesMax));
   }
-  for (const cluster::AliasChange& one : changes) {
-    VECTRON_RETURN_IF_ERROR(Annotate(ValidateCollectionName(one.alias), "alias"));
+  for (const cluster::AliasChange& alias_change : changes) {
+    VECTRON_RETURN_IF_ERROR(Annotate(ValidateCollectionName(alias_change.alias), "alias"));
   }
   return OkStatus();
 }

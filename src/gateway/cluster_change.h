@@ -15,7 +15,7 @@ Status NormalizeClusterChange(cluster::ClusterChange* change);
 void ForceDropCollection(Gateway* gateway, std::string name, Deadline deadline,
                          Callback<bool> done);
 
-// What a client asks for when it creates a named API key. See ApiKey for the fields.
+// A request to create a named API key. See ApiKey for the fields.
 struct ApiKeyRequest {
   std::string name;
   Rights rights = {};
@@ -29,8 +29,8 @@ struct IssuedApiKey {
 };
 
 // Generates a secret and stores its hash. `now_ms` is the wall-clock time. The errors are those of
-// ValidateApiKey and cluster::CreateApiKey. After OUTCOME_UNKNOWN, the name may be taken by a key
-// whose secret nobody knows.
+// ValidateApiKey and cluster::CreateApiKey. After OUTCOME_UNKNOWN, a key with that name may exist
+// although its secret was never returned.
 void IssueApiKey(Gateway* gateway, ApiKeyRequest request, int64_t now_ms, Deadline deadline,
                  Callback<IssuedApiKey> done);
 

@@ -43,7 +43,7 @@ const std::shared_ptr<Budget>& Core::BudgetOf(RequestOptions* request) const {
 void Core::Compute(Tenant tenant, std::shared_ptr<Budget> budget, FairExecutor::Task stage) {
   auto is_abandoned = [budget = std::move(budget)] { return !budget->Check().ok(); };
   if (compute_.TrySubmit(tenant, std::move(stage), std::move(is_abandoned))) return;
-  stage();  // NOLINT(bugprone-use-after-move): a stopped executor does not take it
+  stage();  // NOLINT(bugprone-use-after-move): not moved if TrySubmit fails
 }
 
 Duration Core::Backoff(uint32_t attempt) {

@@ -41,17 +41,18 @@ class DecodeScope {
   size_t uncharged_bytes_ = 0;
 };
 
-// Charges this thread's DecodeScope, if it has one, and checks now and then whether the request was
-// abandoned. Errors: those of MemoryCharge::Add and Budget::Check.
+// Charges this thread's DecodeScope, if it has one, and periodically checks whether the request was
+// cancelled or timed out. Errors: those of MemoryCharge::Add and Budget::Check.
 Status ChargeDecoded(size_t bytes);
 
-// Runs a decoder whose loops call ChargeWork, so that it stops if the request is abandoned.
+// Runs a decoder whose loops call ChargeWork, so that it stops if the request is cancelled or times
+// out.
 template <typename Body>
 auto RunDecoder(Body&& body) -> decltype(body()) {
   return RunWithBudget(DecodeScope::CurrentBudget(), body);
 }
 
-// ParseFilterJson, with an estimate of what it allocates charged.
+// Calls ParseFilterJson and charges an estimate of its allocations.
 StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax);
 
 // Validates and charges a filter that a front end has converted from its own messages.
@@ -62,7 +63,7 @@ Status ChargeDecodedEmbedding(std::string_view text, size_t term_count);
 
 Status ChargeDecodedPath(const PayloadPath& path);
 
-// PayloadPath::Parse, with the result charged.
+// Calls PayloadPath::Parse and charges the result.
 StatusOr<PayloadPath> DecodePayloadPath(std::string_view text);
 
 }  // namespace vectron::gateway

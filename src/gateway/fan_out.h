@@ -64,12 +64,11 @@ struct OperationBase {
   // The read only confirms the metadata, so one shard that admits it suffices, as for a write.
   bool is_probe = false;
   // For a fetch phase: where the first phase ran. Those replicas are tried first, because they have
-  // already applied what it saw and need no second read index.
+  // already applied everything that phase read and need no second read index.
   ReadSources sources = {};
 
-  // The bytes needed to split the request, those that are copied for each shard, and those copied
-  // additionally for each shard on another node. Operations for which these can be large define
-  // their own versions.
+  // Memory estimates: to split the request, per shard, and additionally per remote shard.
+  // Operations for which these can be large redefine them.
   size_t BytesToSplit() const { return 0; }
   size_t BytesPerShard() const { return 0; }
   size_t BytesPerRemoteShard() const { return 0; }
@@ -118,7 +117,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       rejection = op_.options.guard->Admit(op_.collection, resolved.collection.info);
     }
     if (!rejection.ok()) {
-      // Asking placement would let throttled clients put load on it.
+      // Do not recheck with placement, or rate-limited clients could overload it.
       const bool is_final = ReasonOf(rejection) == Reason::kRateLimited ||
                             !ValidateCollectionName(op_.collection).ok();
       if (is_final) return op_.Fail(core_, std::move(rejection));
@@ -233,8 +232,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     return core_.replica_selector().Choose(shard.replicas, ranking, core_.clock().Now());
   }
 
-  // Whether the part's latency tells the ReplicaSelector how busy its node is. A fetch phase is
-  // much cheaper than the reads that the selector routes.
+  // Whether the part's latency is reported to the ReplicaSelector as a measure of node load. A
+  // fetch phase is much cheaper than the reads that the selector routes.
   bool IsTimed(const PartType& part) const {
     return !Op::kIsWrite && part.shard->replicas.size() > 1 && op_.sources.empty();
   }
@@ -360,7 +359,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     }
     // Another replica may serve the part even if placement is down.
     const Deadline deadline = std::min(part_deadline_, core_.clock().Now() + kRefreshTimeout);
-    core_.routing().RefreshPast(
+    core_.routing().RefreshIfStale(
         part->collection.map->version, deadline,
         [shared_part = std::shared_ptr<PartType>(this->shared_from_this(), part)](
             StatusOr<cluster::ClusterMapPtr> map) {

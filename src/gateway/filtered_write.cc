@@ -72,8 +72,9 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   // Removes the points that an earlier attempt at this page has changed.
   void SkipWrittenPoints() {
     for (const Record& record : page_.records) {
-      const auto sent = sent_at_.find(record.id);
-      if (sent != sent_at_.end() && sent->second == record.version) committed_.insert(record.id);
+      const auto sent = write_index_.find(record.id);
+      if (sent != write_index_.end() && sent->second == record.version)
+        committed_.insert(record.id);
     }
     std::erase_if(page_.records,
                   [this](const Record& record) { return committed_.contains(record.id); });
@@ -114,7 +115,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
           committed_.insert(part.ids.begin(), part.ids.end());
           continue;
         }
-        for (const PointId& id : part.ids) sent_at_[id] = part.result.index.value();
+        for (const PointId& id : part.ids) write_index_[id] = part.result.index.value();
       }
     }
     // The payloads are too large for one write, so retry with fewer points.
@@ -158,7 +159,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
                                               std::min(retry_batch_size_, retry_ids_.size())));
     if (retry_ids_.empty()) {
       committed_.clear();
-      sent_at_.clear();
+      write_index_.clear();
     }
     if (retry_ids_.empty() && !from_.has_value()) return done_(std::move(report_));
     Run();
@@ -176,8 +177,9 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   std::vector<PointId> retry_ids_;  // Ids from the last page that must be retried.
   size_t retry_batch_size_ = 0;     // How many of those ids to retry together.
   std::set<PointId> committed_;     // Points of the page that are known to be written.
-  // For the points of a shard that skipped some of them, the version of those that it wrote.
-  std::map<PointId, uint64_t> sent_at_;
+  // For a shard that skipped some points: the log index of the write, by point id. A point with
+  // that version was written.
+  std::map<PointId, uint64_t> write_index_;
   uint64_t uncounted_points_ = 0;  // The most that the page can still add to changed_count.
   int conflict_count_ = 0;
   WriteReport report_;

@@ -28,7 +28,7 @@ class FilteredWriteTest : public GatewayFixture {
 
 TEST_F(FilteredWriteTest, WritesAllMatchingPointsInPages) {
   Create(Config(2));
-  ASSERT_TRUE(Write(Line(0, 5'000)).ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 5'000)).ok());
   const FilterRef small = JsonFilter(R"({"must":{"key":"n","range":{"lt":3500}}})");
   const auto changed = WriteWhere(small, OverwritePayload{{}, R"({"n":1,"new":true})"});
   ASSERT_TRUE(changed.ok()) << changed.status();
@@ -46,7 +46,7 @@ TEST_F(FilteredWriteTest, WritesAllMatchingPointsInPages) {
 TEST_F(FilteredWriteTest, RetryAfterAConflictCountsEachPointOnce) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   for (const bool still_matches : {true, false}) {
-    ASSERT_TRUE(Write(Line(0, 10)).ok());
+    ASSERT_TRUE(Write(PointsOnLine(0, 10)).ok());
     cluster_.AfterRead(shard, [&] {
       const char* const payload = still_matches ? R"({"n":3})" : R"({"n":100})";
       ASSERT_TRUE(Write(OverwritePayload{{PointId(3)}, payload}).ok());
@@ -61,7 +61,7 @@ TEST_F(FilteredWriteTest, RetryAfterAConflictCountsEachPointOnce) {
 
 TEST_F(FilteredWriteTest, StopsAtFirstError) {
   Create(Config(1));
-  ASSERT_TRUE(Write(Line(0, 10)).ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 10)).ok());
   EXPECT_EQ(ReasonOf(WriteWhere(WithField("a..b"), DeletePoints{}).status()),
             Reason::kInvalidArgument);
   const auto rejected = WriteWhere(MatchAll(), ClearPayload{});  // Not supported by FakeCluster.
@@ -78,8 +78,8 @@ TEST_F(FilteredWriteTest, FailedBatchCountsTheShardsThatCommitted) {
     };
   };
   const auto report = Await<BatchReport>([&](auto done) {
-    RunWrites(gateway_.get(), kName, {{Line(0, 10)}, {Line(10, 50)}}, {}, std::move(done),
-              fail_after_first);
+    RunWrites(gateway_.get(), kName, {{PointsOnLine(0, 10)}, {PointsOnLine(10, 50)}}, {},
+              std::move(done), fail_after_first);
   });
   ASSERT_TRUE(report.ok());
   EXPECT_GT(Count(), 10u);
@@ -89,9 +89,9 @@ TEST_F(FilteredWriteTest, FailedBatchCountsTheShardsThatCommitted) {
 TEST_F(FilteredWriteTest, ReportsPartialOnlyIfDataChanged) {
   const cluster::CollectionInfo info = Create(Config(2));
   for (const auto& shard : info.shards) cluster_.Inject(shard.id, {Internal("injected")});
-  EXPECT_THAT(DetailsOf(Write(Line(0, 40))->status), ::testing::IsEmpty());
+  EXPECT_THAT(DetailsOf(Write(PointsOnLine(0, 40))->status), ::testing::IsEmpty());
   cluster_.Inject(info.shards[0].id, {Internal("injected")});
-  const Status status = Write(Line(0, 40))->status;
+  const Status status = Write(PointsOnLine(0, 40))->status;
   ExpectPartial(status, Count());
 }
 

@@ -64,7 +64,9 @@ class GatewayImpl final : public Gateway {
   void ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                      Callback<uint64_t> done) override;
   void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
-  StatusOr<cluster::ClusterMapPtr> KeyMap() const override { return core_.routing().KeyMap(); }
+  StatusOr<cluster::ClusterMapPtr> MapForAuth() const override {
+    return core_.routing().MapForAuth();
+  }
   void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                     Callback<CompactReport> done) override;
   void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
@@ -73,7 +75,7 @@ class GatewayImpl final : public Gateway {
 
  private:
   template <typename T>
-  Reply<T> Metered(Operation operation, Callback<T> done) {
+  Reply<T> WithMetrics(Operation operation, Callback<T> done) {
     return Reply<T>(&core_.metrics(), operation, std::move(done));
   }
 
@@ -81,8 +83,8 @@ class GatewayImpl final : public Gateway {
   // already has a budget is part of a query, which continues on a compute thread rather than on
   // the network thread that delivers the response.
   template <typename Report>
-  Callback<Report> Budgeted(std::string_view collection, RequestOptions* options,
-                            Callback<Report> done) {
+  Callback<Report> WithBudget(std::string_view collection, RequestOptions* options,
+                              Callback<Report> done) {
     const bool is_subrequest = options->budget != nullptr;
     return [this, is_subrequest, tenant = TenantOf(collection), budget = core_.BudgetOf(options),
             done = std::move(done)](StatusOr<Report> report) mutable {
@@ -135,9 +137,9 @@ class GatewayImpl final : public Gateway {
   }
 
   // Rejects settings that an older node would misread. For example, an older gateway would reject
-  // every request to a collection with a limit that it does not know. Tuning hints have no effect,
-  // so they are dropped instead.
-  Status GateSettings(cluster::CollectionSettings* settings) {
+  // every request to a collection with a limit that it does not support. Tuning hints have no
+  // effect, so they are dropped instead.
+  Status ApplyFeatureGates(cluster::CollectionSettings* settings) {
     VECTRON_ASSIGN_OR_RETURN(const StrictMode mode,
                              ParseStrictMode(settings->attributes.strict_mode));
     std::vector<Feature> used;
@@ -172,8 +174,8 @@ class GatewayImpl final : public Gateway {
     return mode.ok() && mode->enabled.value_or(false) && mode->LimitsGrowth();
   }
 
-  Gateway* StagesOf(const RequestOptions& options) {
-    return options.stages != nullptr ? options.stages : this;
+  Gateway* GatewayForStages(const RequestOptions& options) {
+    return options.stage_gateway != nullptr ? options.stage_gateway : this;
   }
 
   // Calls run(request, options, done) for a multi-stage read, and again if the metadata was
@@ -187,9 +189,9 @@ class GatewayImpl final : public Gateway {
                        RequestOptions stage, Callback<T> finish) {
       const StatusOr<CollectionView> view = Resolve(collection, stage);
       if (!view.ok()) return finish(view.status());
-      const Status allowed =
-          EnforceStrictMode(*view->info, stage,
-                            [&](const StrictModeCheck& strict) { return check(strict, request); });
+      const Status allowed = EnforceStrictMode(
+          *view->info, stage,
+          [&](const StrictModeChecker& strict) { return check(strict, request); });
       if (!allowed.ok()) return finish(allowed);
       stage.origin = RequestOptions::Origin::kQuery;
       run(request, std::move(stage), std::move(finish));
@@ -204,10 +206,10 @@ class GatewayImpl final : public Gateway {
 
 void GatewayImpl::CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
                                    Callback<cluster::CollectionInfo> done) {
-  auto reply = Metered(Operation::kCreateCollection, std::move(done));
+  auto reply = WithMetrics(Operation::kCreateCollection, std::move(done));
   Status status = ValidateCollectionConfig(settings.config);
   if (status.ok()) status = ValidateNewCollectionName(settings.config.name);
-  if (status.ok()) status = GateSettings(&settings);
+  if (status.ok()) status = ApplyFeatureGates(&settings);
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
   core_.placement().CreateCollection(
@@ -219,7 +221,7 @@ void GatewayImpl::CreateCollection(cluster::CollectionSettings settings, Deadlin
 }
 
 void GatewayImpl::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
-  auto reply = Metered(Operation::kDropCollection, std::move(done));
+  auto reply = WithMetrics(Operation::kDropCollection, std::move(done));
   Status status = ValidateCollectionName(name);
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
@@ -234,11 +236,11 @@ void GatewayImpl::DropCollection(std::string name, Deadline deadline, Callback<b
 void GatewayImpl::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
                                 Callback<uint64_t> done) {
   auto* const index = std::get_if<cluster::SetPayloadIndex>(&change);
-  auto reply = Metered(index != nullptr ? Operation::kSetPayloadIndex : Operation::kChangeCluster,
-                       std::move(done));
+  auto reply = WithMetrics(
+      index != nullptr ? Operation::kSetPayloadIndex : Operation::kChangeCluster, std::move(done));
   Status status = NormalizeClusterChange(&change);
   if (auto* settings = std::get_if<cluster::ChangeSettings>(&change); settings && status.ok()) {
-    status = GateSettings(&settings->to);
+    status = ApplyFeatureGates(&settings->to);
   }
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
@@ -254,8 +256,8 @@ void GatewayImpl::SetPayloadIndex(cluster::SetPayloadIndex change, Deadline dead
     if (!map.ok()) return reply(map.status());
     const CollectionView view = FindCollectionInMap(*std::move(map), change.collection);
     if (!view) return reply(CollectionNotFound(change.collection));
-    const Status allowed = EnforceStrictMode(*view.info, {}, [&](const StrictModeCheck& strict) {
-      return change.index.has_value() ? strict.NewIndex(change.field) : OkStatus();
+    const Status allowed = EnforceStrictMode(*view.info, {}, [&](const StrictModeChecker& strict) {
+      return change.index.has_value() ? strict.CheckNewIndex(change.field) : OkStatus();
     });
     if (!allowed.ok()) return reply(allowed);
     change.collection = view->config.name;
@@ -276,7 +278,7 @@ void GatewayImpl::SendChange(cluster::ClusterChange change, Deadline deadline,
 
 void GatewayImpl::ListCollections(Deadline deadline,
                                   Callback<std::vector<cluster::CollectionInfo>> done) {
-  auto list = [reply = Metered(Operation::kListCollections, std::move(done))](
+  auto list = [reply = WithMetrics(Operation::kListCollections, std::move(done))](
                   StatusOr<cluster::ClusterMapPtr> map) mutable {
     if (!map.ok()) return reply(map.status());
     std::vector<cluster::CollectionInfo> infos;
@@ -291,7 +293,7 @@ void GatewayImpl::ListCollections(Deadline deadline,
 }
 
 void GatewayImpl::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) {
-  auto list = [reply = Metered(Operation::kListApiKeys, std::move(done))](
+  auto list = [reply = WithMetrics(Operation::kListApiKeys, std::move(done))](
                   StatusOr<cluster::ClusterMapPtr> map) mutable {
     if (!map.ok()) return reply(map.status());
     std::vector<ApiKey> keys;
@@ -305,7 +307,7 @@ void GatewayImpl::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> d
 
 void GatewayImpl::GetCollection(std::string name, Deadline deadline,
                                 Callback<CollectionReport> done) {
-  auto reply = Metered(Operation::kGetCollection, std::move(done));
+  auto reply = WithMetrics(Operation::kGetCollection, std::move(done));
   Status status = ValidateCollectionName(name);
   if (!status.ok()) return reply(std::move(status));
   RequestOptions options{.deadline = ReadDeadline(deadline)};
@@ -331,7 +333,7 @@ void GatewayImpl::Describe(const std::string& name, RequestOptions options,
 
 void GatewayImpl::FindCollection(std::string name, RequestOptions options,
                                  Callback<cluster::CollectionInfo> done) {
-  auto reply = Metered(Operation::kFindCollection, std::move(done));
+  auto reply = WithMetrics(Operation::kFindCollection, std::move(done));
   auto find = [this, name = std::move(name)](const RequestOptions& in,
                                              Callback<cluster::CollectionInfo> finish) {
     const StatusOr<CollectionView> view = Resolve(name, in);
@@ -351,7 +353,7 @@ void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions optio
   const bool needs_count = !WrittenPoints(op).empty() && HasSizeLimit(collection);
   const Deadline deadline = options.deadline;
   WriteOperation write(std::move(collection), std::move(op), std::move(options),
-                       Metered(Operation::kWrite, std::move(done)));
+                       WithMetrics(Operation::kWrite, std::move(done)));
   if (!needs_count) return RunOperation(&core_, std::move(write));
   // The write enforces the limit, after it is authorized. If the count fails, so will the write.
   std::string name = write.collection;
@@ -368,30 +370,30 @@ void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions optio
 void GatewayImpl::Search(std::string collection, std::vector<SearchQuery> queries, Select select,
                          RequestOptions options, Callback<SearchReport> done) {
   options.deadline = ReadDeadline(options.deadline);
-  done = Budgeted(collection, &options, std::move(done));
-  RunOperation(&core_,
-               SearchOperation(std::move(collection), std::move(queries), std::move(select),
-                               std::move(options), Metered(Operation::kSearch, std::move(done))));
+  done = WithBudget(collection, &options, std::move(done));
+  RunOperation(&core_, SearchOperation(std::move(collection), std::move(queries), std::move(select),
+                                       std::move(options),
+                                       WithMetrics(Operation::kSearch, std::move(done))));
 }
 
 void GatewayImpl::Get(std::string collection, std::vector<PointId> ids, Select select,
                       RequestOptions options, Callback<RecordsReport> done) {
   options.deadline = ReadDeadline(options.deadline);
-  done = Budgeted(collection, &options, std::move(done));
+  done = WithBudget(collection, &options, std::move(done));
   RunOperation(
       &core_,
       GetOperation(std::move(collection), std::move(ids), std::move(select), std::move(options),
-                   [reply = Metered(Operation::kGet, std::move(done))](
+                   [reply = WithMetrics(Operation::kGet, std::move(done))](
                        StatusOr<RecordsReport> report) mutable { reply(std::move(report)); }));
 }
 
 void GatewayImpl::Scroll(std::string collection, ScrollQuery query, Select select,
                          RequestOptions options, Callback<RecordsReport> done) {
   options.deadline = ReadDeadline(options.deadline);
-  done = Budgeted(collection, &options, std::move(done));
-  RunOperation(&core_,
-               ScrollOperation(std::move(collection), std::move(query), std::move(select),
-                               std::move(options), Metered(Operation::kScroll, std::move(done))));
+  done = WithBudget(collection, &options, std::move(done));
+  RunOperation(&core_, ScrollOperation(std::move(collection), std::move(query), std::move(select),
+                                       std::move(options),
+                                       WithMetrics(Operation::kScroll, std::move(done))));
 }
 
 void GatewayImpl::Count(std::string collection, FilterRef filter, RequestOptions options,
@@ -400,7 +402,7 @@ void GatewayImpl::Count(std::string collection, FilterRef filter, RequestOptions
   RunOperation(
       &core_,
       StatsOperation(std::move(collection), std::move(filter), std::move(options),
-                     [reply = Metered(Operation::kCount, std::move(done))](
+                     [reply = WithMetrics(Operation::kCount, std::move(done))](
                          StatusOr<CollectionReport> report) mutable {
                        if (!report.ok()) return reply(report.status());
                        if (!report->failed_shards.empty()) {
@@ -413,81 +415,82 @@ void GatewayImpl::Count(std::string collection, FilterRef filter, RequestOptions
 void GatewayImpl::Aggregate(std::string collection, AggregationQuery query, RequestOptions options,
                             Callback<AggregationReport> done) {
   options.deadline = ReadDeadline(options.deadline);
-  done = Budgeted(collection, &options, std::move(done));
+  done = WithBudget(collection, &options, std::move(done));
   RunOperation(&core_,
                AggregationOperation(std::move(collection), std::move(query), std::move(options),
-                                    Metered(Operation::kAggregate, std::move(done))));
+                                    WithMetrics(Operation::kAggregate, std::move(done))));
 }
 
 void GatewayImpl::Query(std::string collection, std::vector<QueryTree> queries, Select select,
                         RequestOptions options, Callback<SearchReport> done) {
   options.deadline = ReadDeadline(options.deadline);
   if (std::all_of(queries.begin(), queries.end(), IsPlainSearch)) {
-    Gateway* const stages = StagesOf(options);
+    Gateway* const stages = GatewayForStages(options);
     return RunQueries(stages, core_.limits(), std::move(collection), std::move(queries),
                       std::move(select), std::move(options),
-                      Metered(Operation::kQuery, std::move(done)));
+                      WithMetrics(Operation::kQuery, std::move(done)));
   }
-  auto reply = Metered(Operation::kQuery, Budgeted(collection, &options, std::move(done)));
+  auto reply = WithMetrics(Operation::kQuery, WithBudget(collection, &options, std::move(done)));
   const auto run = [this, collection, select](std::vector<QueryTree> trees,
                                               const RequestOptions& stage,
                                               Callback<SearchReport> finish) {
     core_.Compute(TenantOf(collection), stage.budget,
                   [=, this, trees = std::move(trees), finish = std::move(finish)]() mutable {
-                    RunQueries(StagesOf(stage), core_.limits(), collection, std::move(trees),
-                               select, stage, std::move(finish));
+                    RunQueries(GatewayForStages(stage), core_.limits(), collection,
+                               std::move(trees), select, stage, std::move(finish));
                   });
   };
   if (options.origin == RequestOptions::Origin::kQuery) {
     return run(std::move(queries), options, std::move(reply));
   }
   RunStages<SearchReport>(collection, std::move(queries), std::move(options),
-                          std::mem_fn(&StrictModeCheck::Queries), run, std::move(reply));
+                          std::mem_fn(&StrictModeChecker::CheckQueries), run, std::move(reply));
 }
 
 void GatewayImpl::QueryGroups(std::string collection, GroupQuery query, Select select,
                               RequestOptions options, Callback<GroupsReport> done) {
   options.deadline = ReadDeadline(options.deadline);
-  done = Budgeted(collection, &options, std::move(done));
-  auto reply = Metered(Operation::kQuery, std::move(done));
+  done = WithBudget(collection, &options, std::move(done));
+  auto reply = WithMetrics(Operation::kQuery, std::move(done));
   const auto run = [this, collection, select](const GroupQuery& groups, const RequestOptions& stage,
                                               Callback<GroupsReport> finish) {
     auto search = [=, this, finish = std::move(finish)](bool /*is_confirmed*/) mutable {
-      RunGroups(StagesOf(stage), core_.limits(), collection, groups, select, stage,
+      RunGroups(GatewayForStages(stage), core_.limits(), collection, groups, select, stage,
                 std::move(finish));
     };
     if (groups.lookup_collection.empty()) return search(true);
     // Confirm the lookup collection now, because the lookup itself happens too late for a restart.
-    // If this fails, SnapshotRead asks placement.
+    // If this fails, SnapshotRead falls back to placement.
     ConfirmWithShards(&core_, groups.lookup_collection, stage, std::move(search));
   };
   RunStages<GroupsReport>(collection, std::move(query), std::move(options),
-                          std::mem_fn(&StrictModeCheck::Groups), run, std::move(reply));
+                          std::mem_fn(&StrictModeChecker::CheckGroups), run, std::move(reply));
 }
 
 void GatewayImpl::QueryMatrix(std::string collection, MatrixQuery query, RequestOptions options,
                               Callback<Matrix> done) {
   options.deadline = ReadDeadline(options.deadline);
-  done = Budgeted(collection, &options, std::move(done));
+  done = WithBudget(collection, &options, std::move(done));
   RunStages<Matrix>(
       collection, std::move(query), std::move(options),
-      [](const StrictModeCheck& strict, const MatrixQuery& matrix) {
-        return strict.Read(uint64_t{matrix.sample_count} * matrix.limit, matrix.filter);
+      [](const StrictModeChecker& strict, const MatrixQuery& matrix) {
+        return strict.CheckRead(uint64_t{matrix.sample_count} * matrix.limit, matrix.filter);
       },
       [this, collection](const MatrixQuery& matrix, const RequestOptions& stage, auto finish) {
-        RunMatrix(StagesOf(stage), core_.limits(), collection, matrix, stage, std::move(finish));
+        RunMatrix(GatewayForStages(stage), core_.limits(), collection, matrix, stage,
+                  std::move(finish));
       },
       std::move(done));
 }
 
 void GatewayImpl::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStatus> done) {
-  Callback<cluster::ClusterStatus> name_cluster =
+  Callback<cluster::ClusterStatus> with_cluster_id =
       [this, done = std::move(done)](StatusOr<cluster::ClusterStatus> status) mutable {
         const std::string& id = core_.options().cluster_id;
         if (status.ok() && !id.empty()) status->cluster_id = id;
         done(std::move(status));
       };
-  auto reply = Metered(Operation::kClusterStatus, std::move(name_cluster));
+  auto reply = WithMetrics(Operation::kClusterStatus, std::move(with_cluster_id));
   const auto& local_status = core_.options().local_status;
   deadline = ReadDeadline(deadline);
   if (local_status) {
@@ -515,7 +518,7 @@ void GatewayImpl::CompactShard(std::string collection, ShardId shard, RequestOpt
   const Deadline end = WithDefault(options.deadline, core_.options().verify_timeout);
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
   RunOperation(&core_, MarkOperation(std::move(collection), shard, end, std::move(options),
-                                     Metered(Operation::kCompactShard, std::move(done))));
+                                     WithMetrics(Operation::kCompactShard, std::move(done))));
 }
 
 void GatewayImpl::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
@@ -524,7 +527,7 @@ void GatewayImpl::VerifyShard(std::string collection, ShardId shard, RequestOpti
   // Only the read phase is slow. The log mark before it gets the normal write timeout.
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
   RunOperation(&core_, MarkOperation(std::move(collection), shard, end, std::move(options),
-                                     Metered(Operation::kVerifyShard, std::move(done))));
+                                     WithMetrics(Operation::kVerifyShard, std::move(done))));
 }
 
 }  // namespace

@@ -28,15 +28,16 @@ namespace vectron::gateway {
 class CatalogSnapshot;
 class Gateway;
 
-// Decides whether a request may use a collection. The gateway asks whenever the request or one of
-// its stages resolves a name, with the metadata that it then routes by, so an alias that changes
-// meanwhile cannot lead to another collection. Thread-safe.
+// Decides whether a request may use a collection. The gateway calls it whenever the request or one
+// of its stages resolves a name, passing the metadata used for routing, so a concurrent alias
+// change cannot redirect the request to an unchecked collection. Thread-safe.
 class CollectionGuard {
  public:
   virtual ~CollectionGuard() = default;
 
-  // `name` is a collection's name or an alias, and `info` is null if it refers to nothing. Unless
-  // the error is RATE_LIMITED, the gateway asks again if its metadata turns out to be outdated.
+  // `name` is a collection's name or an alias, and `info` is null if no such collection exists.
+  // Unless the error is RATE_LIMITED, the gateway calls it again if its metadata turns out to be
+  // outdated.
   virtual Status Admit(const std::string& name, const cluster::CollectionInfo* info) = 0;
 };
 
@@ -53,7 +54,7 @@ struct RequestOptions {
   // thread.
   bool must_offload = false;
   // Writes only. The client's exactly-once session, which lets it keep retrying after the gateway
-  // has cancelled. If the session id is 0, the gateway uses its own.
+  // has stopped retrying. If the session id is 0, the gateway uses its own.
   WriteSession write_session;
   // Writes by id only. If not null, points that were modified or deleted after these versions are
   // skipped.
@@ -70,7 +71,7 @@ struct RequestOptions {
   std::shared_ptr<CollectionGuard> guard = nullptr;  // Null admits every collection.
   // If not null, a query sends its stages to this wrapper of the gateway, which may restrict them.
   // Must remain valid until the callback runs.
-  Gateway* stages = nullptr;
+  Gateway* stage_gateway = nullptr;
   // Reads return cosine vectors with unit length, as Qdrant does, instead of as they were written.
   bool normalize_cosine = false;
 };
@@ -84,7 +85,8 @@ struct WriteReport {
   std::vector<PointId> unknown;
   uint64_t changed_count = 0;
   SessionToken token;
-  // What each shard that committed was sent. Filled only if RequestOptions::versions is set.
+  // The ids sent to each shard that committed, and its result. Filled only if
+  // RequestOptions::versions is set.
   struct CommittedPart {
     std::vector<PointId> ids;
     WriteResult result;
@@ -239,9 +241,9 @@ class Gateway {
   // created with IssueApiKey (gateway/cluster_change.h) and revoked with ChangeCluster.
   virtual void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) = 0;
   // Returns the cached map, for looking up API keys. Never blocks or returns null. The map reflects
-  // every revocation older than GatewayOptions::key_staleness_max. If the gateway cannot be sure of
+  // every revocation older than GatewayOptions::key_staleness_max. If the gateway cannot guarantee
   // that, it returns UNAVAILABLE.
-  virtual StatusOr<cluster::ClusterMapPtr> KeyMap() const = 0;
+  virtual StatusOr<cluster::ClusterMapPtr> MapForAuth() const = 0;
 
   // Makes every replica of the shard read and hash all of its data. This may take minutes, and the
   // default timeout is one hour. Errors: COLLECTION_NOT_FOUND, or INVALID_ARGUMENT if the
@@ -271,7 +273,7 @@ struct GatewayOptions {
   // placement_error is set if placement is already known to be unavailable. May be null.
   std::function<cluster::ClusterStatus()> local_status = nullptr;
   // Called repeatedly while placement is down. Returns the newest map that other nodes have sent,
-  // or null, and asks for a newer one without blocking. May be null.
+  // or null, and requests a newer one without blocking. May be null.
   std::function<cluster::ClusterMapPtr()> poll_peers = nullptr;
   uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
@@ -283,7 +285,7 @@ struct GatewayOptions {
   std::chrono::milliseconds write_timeout{30'000};
   std::chrono::milliseconds read_timeout{10'000};
   std::chrono::milliseconds verify_timeout{3'600'000};
-  // How long KeyMap trusts the cached map after placement last confirmed it. 0 means forever.
+  // How long MapForAuth trusts the cached map after placement last confirmed it. 0 means forever.
   std::chrono::milliseconds key_staleness_max{0};
 };
 

@@ -20,7 +20,7 @@ using GatewayReadsTest = GatewayFixture;
 TEST_F(GatewayReadsTest, MergesSearchResultsAcrossShards) {
   for (Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
     Create(Config(5, metric));
-    ASSERT_TRUE(Write(Line(1, 200))->status.ok());
+    ASSERT_TRUE(Write(PointsOnLine(1, 200))->status.ok());
     const auto report = Search({{.vector = {50.2f, 1}, .k = 7}, {.vector = {0, 1}, .k = 3}},
                                {.payload = true, .vectors = true});
     ASSERT_TRUE(report.ok()) << report.status();
@@ -38,7 +38,7 @@ TEST_F(GatewayReadsTest, MergesSearchResultsAcrossShards) {
     }
     for (const auto& result : report->results) {
       for (const ScoredRecord& hit : result) {
-        const Point expected = Line(hit.record.id.number(), 1).points[0];
+        const Point expected = PointsOnLine(hit.record.id.number(), 1).points[0];
         EXPECT_EQ(hit.record.payload, expected.payload);
         EXPECT_EQ(hit.record.vectors, expected.vectors);
       }
@@ -62,7 +62,7 @@ TEST_F(GatewayReadsTest, EqualScoresAreOrderedById) {
 
 TEST_F(GatewayReadsTest, SingleShardSearchTakesOneRoundTrip) {
   Create(Config(1));
-  ASSERT_TRUE(Write(Line(0, 20))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 20))->status.ok());
   const auto report = Search({{.vector = {3, 1}, .k = 2}}, {.payload = true});
   EXPECT_EQ(report->results[0][0].record.payload, R"({"n":3})");
   EXPECT_EQ(cluster_.search_count(), 1);
@@ -71,17 +71,17 @@ TEST_F(GatewayReadsTest, SingleShardSearchTakesOneRoundTrip) {
 
 TEST_F(GatewayReadsTest, PartialSearchListsMissingShards) {
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 60))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 60))->status.ok());
   const ShardId dead = info.shards[1].id;
   cluster_.Inject(dead, {MakeError(Reason::kUnavailable, "gone")}, 1000);
-  RequestOptions options = Within(milliseconds(2000));
+  RequestOptions options = WithTimeout(milliseconds(2000));
   options.allow_partial = true;
   const auto report = Search({{.vector = {1, 1}, .k = 60}}, {.payload = true}, options);
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_EQ(report->missing_shards, std::vector<ShardId>{dead});
   EXPECT_EQ(report->results[0].size(), 60 - cluster_.IdsOn(dead).size());
 
-  EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, Within(milliseconds(50))).status()),
+  EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, WithTimeout(milliseconds(50))).status()),
             Reason::kUnavailable);
   // An invalid request is not a shard failure, so allow_partial does not hide it.
   EXPECT_EQ(ReasonOf(Search({{.vector = {1}}}, {}, options).status()), Reason::kInvalidArgument);
@@ -93,10 +93,10 @@ TEST_F(GatewayReadsTest, PartialSearchListsMissingShards) {
 
 TEST_F(GatewayReadsTest, PartialSearchSkipsShardWithIncompatibleFormat) {
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 60))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 60))->status.ok());
   const ShardId unreadable = info.shards[1].id;
   cluster_.Inject(unreadable, {MakeError(Reason::kIncompatibleFormat, "newer format")}, 1000);
-  RequestOptions options = Within(milliseconds(2000));
+  RequestOptions options = WithTimeout(milliseconds(2000));
   options.allow_partial = true;
   const auto report = Search({{.vector = {1, 1}, .k = 60}}, {.payload = true}, options);
   ASSERT_TRUE(report.ok()) << report.status();
@@ -108,7 +108,7 @@ TEST_F(GatewayReadsTest, EnforcesResponseSizeLimitAcrossShards) {
   options.limits.response_bytes_max = 10 * 2 * sizeof(float);
   gateway_ = MakeGateway(std::move(options));
   Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   std::vector<PointId> seen;
   std::optional<PointId> next;
   do {
@@ -144,7 +144,7 @@ TEST_F(GatewayReadsTest, EnforcesResponseSizeLimitAcrossShards) {
 
 TEST_F(GatewayReadsTest, ReadOfRecreatedCollectionUsesNewCollection) {
   Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   cluster_.HoldWatchers();
   for (int round = 1; round <= 4; ++round) {
     ASSERT_TRUE(*Await<bool>(
@@ -181,12 +181,12 @@ TEST_F(GatewayReadsTest, ReadOfRecreatedCollectionUsesNewCollection) {
 
 TEST_F(GatewayReadsTest, SearchRestartsIfHitChangesBeforeFetch) {
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   // Point 0 is the nearest. Each change is applied after the last shard has been searched.
   const std::vector<WriteOp> changes = {UpsertPoints{{MakePoint(0, {1000, 1})}},
                                         DeletePoints{Ids(0, 1)}};
   for (const WriteOp& change : changes) {
-    ASSERT_TRUE(Write(Line(0, 1))->status.ok());
+    ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
     cluster_.AfterRead(info.shards.back().id, [&] { ASSERT_TRUE(Write(change)->status.ok()); });
     const auto found = Search({{.vector = {0, 1}, .k = 3}}, {.payload = true, .vectors = true});
     ASSERT_TRUE(found.ok()) << found.status();
@@ -201,12 +201,12 @@ TEST_F(GatewayReadsTest, SearchRestartsIfHitChangesBeforeFetch) {
 
 TEST_F(GatewayReadsTest, ContinuouslyChangingHitsMatchTheirScores) {
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
-  float place = 0;
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
+  float position = 0;
   std::function<void()> move = [&] {
     cluster_.AfterRead(info.shards.back().id, move);
-    place = 0.25f - place;
-    ASSERT_TRUE(Write(UpsertPoints{{MakePoint(0, {place, 1})}})->status.ok());
+    position = 0.25f - position;
+    ASSERT_TRUE(Write(UpsertPoints{{MakePoint(0, {position, 1})}})->status.ok());
   };
   cluster_.AfterRead(info.shards.back().id, move);
   const auto found = Search({{.vector = {0, 1}, .k = 3}}, {.vectors = true});
@@ -220,7 +220,7 @@ TEST_F(GatewayReadsTest, ContinuouslyChangingHitsMatchTheirScores) {
 
 TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   const auto replace = [&] {
     ASSERT_TRUE(*Await<bool>(
         [&](auto done) { gateway_->DropCollection(kName, kNoDeadline, std::move(done)); }));
@@ -234,7 +234,7 @@ TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
   EXPECT_EQ(found->results[0][0].score, 7);
 
   const ShardId last = cluster_.Info(kName).shards.back().id;
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   cluster_.AfterRead(last, replace);
   const auto page = Await<RecordsReport>([&](auto done) {
     gateway_->Scroll(kName, {.limit = 10}, {.vectors = true}, {}, std::move(done));
@@ -246,7 +246,7 @@ TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
 
 TEST_F(GatewayReadsTest, PartialSearchSkipsShardThatFailsDuringFetch) {
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   const ShardId removed_shard = info.shards.front().id;
   cluster_.AfterRead(info.shards.back().id, [&] {
     cluster_.Inject(removed_shard, {MakeError(Reason::kUnavailable, "gone")}, 100'000);
@@ -262,7 +262,7 @@ TEST_F(GatewayReadsTest, PartialSearchSkipsShardThatFailsDuringFetch) {
 
 TEST_F(GatewayReadsTest, DoesNotRestartAfterPersistentFetchError) {
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   for (const Reason reason :
        {Reason::kLimitExceeded, Reason::kInvalidArgument, Reason::kInternal, Reason::kOverloaded,
         Reason::kCorruption, Reason::kIncompatibleFormat}) {
@@ -284,7 +284,7 @@ TEST_F(GatewayReadsTest, DoesNotRestartAfterPersistentFetchError) {
 
 TEST_F(GatewayReadsTest, PartialSearchSkipsShardOverloadedDuringFetch) {
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   const ShardId busy = info.shards.front().id;
   cluster_.AfterRead(info.shards.back().id,
                      [&] { cluster_.Inject(busy, {MakeError(Reason::kOverloaded, "busy")}, 2); });
@@ -300,7 +300,7 @@ TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
   options.limits.response_bytes_max = 10 * 2 * sizeof(float);
   gateway_ = MakeGateway(std::move(options));
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   const ShardId last = info.shards.back().id;
   std::function<void()> fail_fetch = [&] {
     cluster_.AfterRead(last, [&] {
@@ -319,7 +319,7 @@ TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
   ASSERT_THAT(page->records, SizeIs(10));
   EXPECT_EQ(page->next, PointId(uint64_t{10}));
   for (const Record& record : page->records) {
-    EXPECT_EQ(record.vectors, Line(record.id.number(), 1).points[0].vectors);
+    EXPECT_EQ(record.vectors, PointsOnLine(record.id.number(), 1).points[0].vectors);
   }
 }
 
@@ -333,7 +333,7 @@ class GatewayReplicasTest : public GatewayFixture {
     CollectionConfig config = Config(2);
     config.replication_factor = 3;
     info_ = Create(config);
-    ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+    ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   }
 
   // Returns the shard that holds point 0.
@@ -393,7 +393,7 @@ TEST_F(GatewayReplicasTest, TokensCoverEverythingReturned) {
       ASSERT_TRUE(records.ok()) << records.status();
       EXPECT_THAT(records->records, IsEmpty());
     }
-    ASSERT_TRUE(Write(Line(0, 1))->status.ok());
+    ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
   };
   ApplyDuringNextRead(DeletePoints{Ids(0, 1)});
   const auto found = Search({{.vector = {0, 1}, .k = 1}});
@@ -479,7 +479,7 @@ TEST_F(GatewayReplicasTest, VerifyComparesReplicasAtOneLogIndex) {
 
 TEST_F(GatewayReadsTest, ScrollPagesCoverAllShardsInOrder) {
   Create(Config(4));
-  ASSERT_TRUE(Write(Line(0, 97))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 97))->status.ok());
   std::vector<PointId> seen;
   ScrollQuery query{.limit = 10};
   int pages = 0;
@@ -499,7 +499,7 @@ TEST_F(GatewayReadsTest, ScrollPagesCoverAllShardsInOrder) {
 
 TEST_F(GatewayReadsTest, GetKeepsRequestOrderAndDeduplicates) {
   Create(Config(4));
-  ASSERT_TRUE(Write(Line(0, 20))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 20))->status.ok());
   std::vector<PointId> ids = {PointId(uint64_t{9}), PointId(uint64_t{500}), PointId(uint64_t{2}),
                               PointId(uint64_t{9}), PointId(uint64_t{17})};
   const auto report = Get(ids);

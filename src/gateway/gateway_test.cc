@@ -23,7 +23,7 @@ using GatewayTest = GatewayFixture;
 
 TEST_F(GatewayTest, RoutesPointsToShardsByHash) {
   const cluster::CollectionInfo info = Create(Config(4));
-  const auto report = Write(Line(0, 1000));
+  const auto report = Write(PointsOnLine(0, 1000));
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_TRUE(report->status.ok()) << report->status;
   EXPECT_EQ(report->changed_count, 1000u);
@@ -42,7 +42,7 @@ TEST_F(GatewayTest, RoutesPointsToShardsByHash) {
 
 TEST_F(GatewayTest, InvalidPointRejectsWholeBatch) {
   Create(Config(4));
-  UpsertPoints op = Line(0, 100);
+  UpsertPoints op = PointsOnLine(0, 100);
   op.points.back().vectors[0].values.push_back(3);
   const auto report = Write(op);
   EXPECT_EQ(ReasonOf(report.status()), Reason::kInvalidArgument);
@@ -63,7 +63,7 @@ TEST_F(GatewayTest, RejectsSmallRequestWithExcessiveWriteVolume) {
 
 TEST_F(GatewayTest, LastDuplicateIdWins) {
   Create(Config(2));
-  UpsertPoints op = Line(0, 10);
+  UpsertPoints op = PointsOnLine(0, 10);
   op.points.push_back(MakePoint(3, {42, 42}));
   ASSERT_TRUE(Write(op)->status.ok());
   const auto found = Get(Ids(3, 1), {.vectors = true});
@@ -76,7 +76,7 @@ TEST_F(GatewayTest, RetriesUseSameSessionAndSequence) {
   cluster_.Inject(shard, {NotLeader(GroupOf(shard), std::nullopt)});
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "electing")});
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "connection lost"), true});
-  const auto report = Write(Line(0, 5));
+  const auto report = Write(PointsOnLine(0, 5));
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_TRUE(report->status.ok()) << report->status;
   // The attempt whose response was lost applied the write, and the final retry did not apply it
@@ -88,19 +88,20 @@ TEST_F(GatewayTest, RetriesUseSameSessionAndSequence) {
     EXPECT_NE(attempt.session.session, 0u);
     EXPECT_EQ(attempt.session.session, attempts[0].session.session);
     EXPECT_EQ(attempt.session.sequence, attempts[0].session.sequence);
-    EXPECT_EQ(std::get<UpsertPoints>(attempt.op).points, Line(0, 5).points);
+    EXPECT_EQ(std::get<UpsertPoints>(attempt.op).points, PointsOnLine(0, 5).points);
   }
 }
 
 TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowAdvances) {
   Create(Config(1));
   constexpr int kWriters = 4;
-  constexpr int kEach = 50;
+  constexpr int kWritesPerWriter = 50;
   std::vector<std::unique_ptr<Thread>> writers;
   for (int w = 0; w < kWriters; ++w) {
     writers.push_back(std::make_unique<Thread>("writer", ThreadPriority::kNormal, [this, w] {
-      for (int i = 0; i < kEach; ++i) {
-        EXPECT_TRUE(Write(Line(static_cast<uint64_t>(w * kEach + i), 1))->status.ok());
+      for (int i = 0; i < kWritesPerWriter; ++i) {
+        EXPECT_TRUE(
+            Write(PointsOnLine(static_cast<uint64_t>(w * kWritesPerWriter + i), 1))->status.ok());
       }
     }));
   }
@@ -110,8 +111,8 @@ TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowAdvances) {
     EXPECT_TRUE(seen.emplace(write.session.session, write.session.sequence).second);
     EXPECT_LE(write.session.acked_below, write.session.sequence);
   }
-  EXPECT_THAT(seen, SizeIs(kWriters * kEach));
-  ASSERT_TRUE(Write(Line(0, 1))->status.ok());
+  EXPECT_THAT(seen, SizeIs(kWriters * kWritesPerWriter));
+  ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
   // No other write is in flight, so all earlier sequences are acknowledged.
   const WriteSession last = cluster_.Writes().back().session;
   EXPECT_EQ(last.acked_below, last.sequence);
@@ -120,8 +121,8 @@ TEST_F(GatewayTest, SequencesAreUniqueAndAckedBelowAdvances) {
 TEST_F(GatewayTest, ForwardsClientWriteSession) {
   Create(Config(2));
   const WriteSession session{.session = 99, .sequence = 7, .acked_below = 5};
-  ASSERT_TRUE(Write(Line(0, 10), {.write_session = session})->status.ok());
-  const uint64_t changed = Write(Line(0, 10), {.write_session = session})->changed_count;
+  ASSERT_TRUE(Write(PointsOnLine(0, 10), {.write_session = session})->status.ok());
+  const uint64_t changed = Write(PointsOnLine(0, 10), {.write_session = session})->changed_count;
   EXPECT_EQ(changed, 10u);
   for (const cluster::WriteRequest& write : cluster_.Writes()) {
     EXPECT_EQ(write.session.session, 99u);
@@ -131,19 +132,19 @@ TEST_F(GatewayTest, ForwardsClientWriteSession) {
   // The second write was deduplicated, so no point has a newer version.
   const auto records = Get(Ids(0, 10))->records;
   for (const Record& record : records) EXPECT_EQ(record.version, 1u);
-  EXPECT_EQ(ReasonOf(Write(Line(0, 1), {.write_session = {.session = 1}}).status()),
+  EXPECT_EQ(ReasonOf(Write(PointsOnLine(0, 1), {.write_session = {.session = 1}}).status()),
             Reason::kInvalidArgument);
-  EXPECT_EQ(
-      ReasonOf(Write(Line(0, 1), {.write_session = {.session = 1, .sequence = 2, .acked_below = 3}})
-                   .status()),
-      Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(Write(PointsOnLine(0, 1),
+                           {.write_session = {.session = 1, .sequence = 2, .acked_below = 3}})
+                         .status()),
+            Reason::kInvalidArgument);
 }
 
 TEST_F(GatewayTest, ReportsOutcomeOfEachPoint) {
   const cluster::CollectionInfo info = Create(Config(3));
   cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
   cluster_.Inject(info.shards[2].id, {MakeError(Reason::kOutcomeUnknown, "lost")}, 1000);
-  const auto report = Write(Line(0, 90), Within(milliseconds(150)));
+  const auto report = Write(PointsOnLine(0, 90), WithTimeout(milliseconds(150)));
   ASSERT_TRUE(report.ok()) << report.status();
   EXPECT_EQ(ReasonOf(report->status), Reason::kOutcomeUnknown);
   EXPECT_EQ(report->done.size() + report->not_done.size() + report->unknown.size(), 90u);
@@ -163,7 +164,7 @@ TEST_F(GatewayTest, UnknownOutcomeSurvivesLaterError) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true});
   cluster_.Inject(shard, {MakeError(Reason::kOverloaded, "busy")});
-  const auto report = Write(Line(0, 3));
+  const auto report = Write(PointsOnLine(0, 3));
   EXPECT_EQ(ReasonOf(report->status), Reason::kOutcomeUnknown);
   EXPECT_EQ(report->unknown, Ids(0, 3));
   EXPECT_THAT(report->not_done, IsEmpty());
@@ -174,7 +175,7 @@ TEST_F(GatewayTest, ForgottenOutcomeIsNotRetried) {
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true});
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeForgotten, "its outcome is no longer kept")},
                   1000);
-  const auto report = Write(Line(0, 3));
+  const auto report = Write(PointsOnLine(0, 3));
   EXPECT_EQ(ReasonOf(report->status), Reason::kOutcomeForgotten) << report->status;
   EXPECT_THAT(MessageOf(report->status), HasSubstr("no longer kept"));
   EXPECT_EQ(report->unknown, Ids(0, 3));
@@ -185,7 +186,7 @@ TEST_F(GatewayTest, UnknownOutcomeSurvivesCollectionDrop) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true}, 100'000);
   StatusOr<WriteReport> report = Internal("no response");
-  Thread writer("writer", ThreadPriority::kNormal, [&] { report = Write(Line(0, 3)); });
+  Thread writer("writer", ThreadPriority::kNormal, [&] { report = Write(PointsOnLine(0, 3)); });
   while (cluster_.Writes().empty()) std::this_thread::yield();
   ASSERT_TRUE(*Await<bool>(
       [&](auto done) { gateway_->DropCollection(kName, kNoDeadline, std::move(done)); }));
@@ -198,7 +199,7 @@ TEST_F(GatewayTest, UnknownOutcomeSurvivesCollectionDrop) {
 TEST_F(GatewayTest, DoesNotRetryFinalErrors) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOverloaded, "busy", {{"retry_after_ms", "20"}})});
-  const auto report = Write(Line(0, 3));
+  const auto report = Write(PointsOnLine(0, 3));
   EXPECT_EQ(ReasonOf(report->status), Reason::kOverloaded);
   EXPECT_EQ(DetailsOf(report->status), (ErrorDetails{{"retry_after_ms", "20"}}));
   EXPECT_EQ(report->not_done, Ids(0, 3));
@@ -210,14 +211,14 @@ TEST_F(GatewayTest, StopsRetryingAtDeadline) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "no quorum")}, 1000);
   const TimePoint start = SystemClock().Now();
-  const auto report = Write(Line(0, 3), Within(milliseconds(100)));
+  const auto report = Write(PointsOnLine(0, 3), WithTimeout(milliseconds(100)));
   EXPECT_EQ(ReasonOf(report->status), Reason::kUnavailable);
   EXPECT_THAT(MessageOf(report->status), HasSubstr("no quorum"));
   EXPECT_EQ(report->not_done, Ids(0, 3));
   EXPECT_LT(SystemClock().Now() - start, milliseconds(1000));
-  const auto search = Search({{.vector = {1, 1}}}, {}, Within(milliseconds(50)));
+  const auto search = Search({{.vector = {1, 1}}}, {}, WithTimeout(milliseconds(50)));
   EXPECT_EQ(ReasonOf(search.status()), Reason::kUnavailable);
-  EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, Within(milliseconds(-1))).status()),
+  EXPECT_EQ(ReasonOf(Search({{.vector = {1, 1}}}, {}, WithTimeout(milliseconds(-1))).status()),
             Reason::kDeadlineExceeded);
 }
 
@@ -228,7 +229,7 @@ TEST_F(GatewayTest, ShardErrorsIncludeShardId) {
        {Reason::kDeadlineExceeded, Reason::kOverloaded, Reason::kUnavailable}) {
     const bool is_repeated = reason == Reason::kUnavailable;
     cluster_.Inject(shard, {MakeError(reason, "no leader")}, is_repeated ? 1000 : 1);
-    const auto search = Search({{.vector = {1, 1}}}, {}, Within(milliseconds(50)));
+    const auto search = Search({{.vector = {1, 1}}}, {}, WithTimeout(milliseconds(50)));
     EXPECT_THAT(MessageOf(search.status()), HasSubstr(name)) << ReasonName(reason);
     EXPECT_EQ(ReasonOf(search.status()), reason);
   }
@@ -257,7 +258,7 @@ TEST_F(GatewayTest, ClusterStatusFallsBackToLocalView) {
 
 TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
   const cluster::CollectionInfo info = Create(Config(3));
-  ASSERT_TRUE(Write(Line(0, 30))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 30))->status.ok());
   const auto get = [&] {
     return Await<CollectionReport>(
         [&](auto done) { gateway_->GetCollection(kName, kNoDeadline, std::move(done)); });
@@ -281,46 +282,47 @@ TEST_F(GatewayTest, GetCollectionReportsCorruptShard) {
 }
 
 TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
-  StartingGateway front;
+  StartingGateway starting_gateway;
   const auto count = [&] {
-    return Await<CountReport>([&](auto done) { front.Count(kName, {}, {}, std::move(done)); });
+    return Await<CountReport>(
+        [&](auto done) { starting_gateway.Count(kName, {}, {}, std::move(done)); });
   };
   const Status early = count().status();
   EXPECT_EQ(ReasonOf(early), Reason::kStarting);
   EXPECT_EQ(DetailsOf(early), (ErrorDetails{{"retry_after_ms", "1000"}}));
-  front.SetProgress("shard 17 is being replayed");
-  const auto written =
-      Await<WriteReport>([&](auto done) { front.Write(kName, Line(0, 3), {}, std::move(done)); });
+  starting_gateway.SetProgress("shard 17 is being replayed");
+  const auto written = Await<WriteReport>(
+      [&](auto done) { starting_gateway.Write(kName, PointsOnLine(0, 3), {}, std::move(done)); });
   EXPECT_EQ(MessageOf(written.status()), "the server is starting: shard 17 is being replayed");
 
   Create(Config(2));
-  front.Open(gateway_.get());
-  const auto done =
-      Await<WriteReport>([&](auto done) { front.Write(kName, Line(0, 3), {}, std::move(done)); });
+  starting_gateway.Open(gateway_.get());
+  const auto done = Await<WriteReport>(
+      [&](auto done) { starting_gateway.Write(kName, PointsOnLine(0, 3), {}, std::move(done)); });
   EXPECT_TRUE(done->status.ok());
   EXPECT_EQ(count()->count, 3u);
 }
 
 TEST_F(GatewayTest, ChecksPlacementBeforeReturningCollectionNotFound) {
-  EXPECT_EQ(ReasonOf(Write(Line(0, 1)).status()), Reason::kCollectionNotFound);
+  EXPECT_EQ(ReasonOf(Write(PointsOnLine(0, 1)).status()), Reason::kCollectionNotFound);
   EXPECT_EQ(cluster_.get_map_count(), 1);
   // The collection is created through another gateway, and the watch is delayed.
   cluster_.HoldWatchers();
   ASSERT_TRUE(Await<cluster::CollectionInfo>([&](auto done) {
                 cluster_.CreateCollection({Config(2)}, kNoDeadline, std::move(done));
               }).ok());
-  EXPECT_TRUE(Write(Line(0, 10))->status.ok());
+  EXPECT_TRUE(Write(PointsOnLine(0, 10))->status.ok());
   EXPECT_EQ(Count(), 10u);
   cluster_.ReleaseWatchers();
 }
 
 TEST_F(GatewayTest, FollowsShardSplit) {
   const cluster::CollectionInfo info = Create(Config(2));
-  ASSERT_TRUE(Write(Line(0, 100))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
   cluster_.HoldWatchers();
   cluster_.Split(kName, info.shards[0].id);
   cluster_.Split(kName, info.shards[1].id);
-  EXPECT_TRUE(Write(Line(100, 100))->status.ok());
+  EXPECT_TRUE(Write(PointsOnLine(100, 100))->status.ok());
   cluster_.Split(kName, info.shards[0].id);
   const auto found = Search({{.vector = {0, 1}, .k = 200}}, {.payload = true});
   ASSERT_TRUE(found.ok()) << found.status();
@@ -343,7 +345,7 @@ TEST_F(GatewayTest, WriteDuringShardSplitIsAppliedOnce) {
   cluster_.Inject(shard, {.status = MakeError(Reason::kOutcomeUnknown, "lost"),
                           .after_applying = true,
                           .then = [&] { cluster_.Split(kName, shard); }});
-  const auto report = Write(Line(0, 50));
+  const auto report = Write(PointsOnLine(0, 50));
   ASSERT_TRUE(report->status.ok()) << report->status;
   EXPECT_THAT(report->token.seen, SizeIs(2));
   const auto records = Get(Ids(0, 50));
@@ -354,13 +356,13 @@ TEST_F(GatewayTest, WriteDuringShardSplitIsAppliedOnce) {
 
 TEST_F(GatewayTest, DetectsDroppedAndRecreatedCollection) {
   Create(Config(2));
-  ASSERT_TRUE(Write(Line(0, 10))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 10))->status.ok());
   cluster_.HoldWatchers();
   const auto drop = [&](auto done) {
     cluster_.DropCollection(kName, kNoDeadline, std::move(done));
   };
   ASSERT_TRUE(*Await<bool>(drop));
-  EXPECT_EQ(ReasonOf(Write(Line(0, 1)).status()), Reason::kCollectionNotFound);
+  EXPECT_EQ(ReasonOf(Write(PointsOnLine(0, 1)).status()), Reason::kCollectionNotFound);
 
   // Recreate it under the same name with different settings, without updating the cached map.
   CollectionConfig other = Config(2);
@@ -368,7 +370,7 @@ TEST_F(GatewayTest, DetectsDroppedAndRecreatedCollection) {
     cluster_.CreateCollection({other}, kNoDeadline, std::move(done));
   };
   ASSERT_TRUE(Await<cluster::CollectionInfo>(create).ok());
-  ASSERT_TRUE(Write(Line(0, 1))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
   ASSERT_TRUE(*Await<bool>(drop));
   other.vectors[0].dimension = 3;
   ASSERT_TRUE(Await<cluster::CollectionInfo>(create).ok());
@@ -458,9 +460,9 @@ TEST_F(GatewayTest, WritesGoToLeaderAndReadsAreSpread) {
   config.replication_factor = 3;
   const cluster::CollectionInfo info = Create(config);
   cluster_.SetLeader(info.shards[0].id, info.shards[0].replicas[2].node);
-  ASSERT_TRUE(Write(Line(0, 1))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
   EXPECT_THAT(cluster_.Writes(), SizeIs(2));  // One NOT_LEADER with a hint, then the retry.
-  ASSERT_TRUE(Write(Line(1, 1))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(1, 1))->status.ok());
   EXPECT_THAT(cluster_.Writes(), SizeIs(3));  // The leader is now cached.
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
   options.node = NodeId(4);  // It has no replica.
@@ -485,7 +487,7 @@ TEST_F(GatewayTest, ReadsPreferTheLocalReplicaAndFailOver) {
 
 TEST_F(GatewayTest, ReportsMetrics) {
   Create(Config(1));
-  ASSERT_TRUE(Write(Line(0, 1))->status.ok());
+  ASSERT_TRUE(Write(PointsOnLine(0, 1))->status.ok());
   ASSERT_FALSE(Search({}).ok());
   const std::string text = RenderMetrics(cluster_.metrics);
   EXPECT_THAT(text,

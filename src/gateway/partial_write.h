@@ -8,8 +8,8 @@
 namespace vectron::gateway {
 
 // The error of a multi-step write (over shards, pages or batch operations) that failed after some
-// steps were committed. Every such write must report through this function, because an error
-// without its details tells the client that nothing was changed.
+// steps were committed. Every such write must report through this function, because clients
+// interpret an error without these details as "nothing was changed".
 //
 // Keeps the reason of `cause`, starts the message with `progress`, and sets the details
 // "applied" = "partial" and "changed_count", the point changes known to be committed. An outer

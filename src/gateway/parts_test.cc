@@ -136,8 +136,8 @@ TEST(RetryTest, RetriesOnlyWhenSafeAndUseful) {
   EXPECT_EQ(classify(Reason::kDiskFull, true), RetryAction::kRetry);
   EXPECT_EQ(classify(Reason::kDiskFull, true, 1), RetryAction::kFinal);
   EXPECT_EQ(classify(Reason::kOutcomeUnknown, true), RetryAction::kRetry);
-  EXPECT_EQ(ClassifyError(Corruption("damaged"), false, 3), RetryAction::kRetry);
-  EXPECT_EQ(ClassifyError(Corruption("damaged"), false, 1), RetryAction::kFinal);
+  EXPECT_EQ(ClassifyError(Corruption("corrupt"), false, 3), RetryAction::kRetry);
+  EXPECT_EQ(ClassifyError(Corruption("corrupt"), false, 1), RetryAction::kFinal);
   EXPECT_EQ(ClassifyError(MakeError(Reason::kOutcomeForgotten, "forgotten"), true, 3),
             RetryAction::kFinal);
 }

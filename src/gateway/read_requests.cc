@@ -27,7 +27,7 @@ RequestOptions AtLeastAsNewAs(const SessionToken& first, const RequestOptions& o
 // Runs `merge`, which stops early if the request's budget is exhausted, and returns that error. A
 // short merge always completes, so that a result that arrived just in time is not discarded.
 template <typename Merge>
-Status MergeWithin(const RequestOptions& options, const Merge& merge) {
+Status MergeWithBudget(const RequestOptions& options, const Merge& merge) {
   const BudgetScope scope(options.budget.get());
   merge();
   return ChargeWorkOrFail(0);
@@ -249,8 +249,8 @@ Status SearchOperation::Validate(const cluster::CollectionInfo& info, const Limi
                                  limits.batch_queries_max));
   }
   VECTRON_RETURN_IF_ERROR(ValidateSelect(config, select_));
-  VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) {
-    return strict.Searches(queries_.all());
+  VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeChecker& strict) {
+    return strict.CheckSearches(queries_.all());
   }));
   for (size_t i = 0; i < queries_.size(); ++i) {
     Status status = ValidateSearch(config, queries_[i]);
@@ -322,7 +322,7 @@ void SearchOperation::Finish(Core& core, const std::vector<Part<SearchOperation>
   if (succeeded == nullptr) return reply_(failed->outcome.status());
   if (failed != nullptr) core.metrics().RecordPartialSearch();
   report.token = TokenOf(parts);
-  const Status merged = MergeWithin(options, [&] { Merge(parts, &report); });
+  const Status merged = MergeWithBudget(options, [&] { Merge(parts, &report); });
   if (!merged.ok()) return reply_(merged);
   if (fetch_top_hits_) {
     return FetchTopHits(core, succeeded->collection->id, SourcesOf(parts), std::move(report));
@@ -369,7 +369,7 @@ void SearchOperation::Merge(const std::vector<Part<SearchOperation>*>& parts,
   }
 }
 
-void SearchOperation::FetchTopHits(Core& core, CollectionId id, ReadSources found_on,
+void SearchOperation::FetchTopHits(Core& core, CollectionId id, ReadSources first_phase_sources,
                                    SearchReport report) {
   std::vector<PointId> ids;
   for (const auto& result : report.results) {
@@ -385,7 +385,7 @@ void SearchOperation::FetchTopHits(Core& core, CollectionId id, ReadSources foun
     const TimePoint now = core.clock().Now();
     second.deadline = now + (options.deadline - now) / 2;
   }
-  FetchTarget found{collection, id, std::move(ids), std::move(found_on)};
+  FetchTarget found{collection, id, std::move(ids), std::move(first_phase_sources)};
   const Select select = select_;
   Fetch(core, std::move(found), select, std::move(second),
         [&core, report = std::move(report),
@@ -494,9 +494,10 @@ ScrollOperation::ScrollOperation(std::string collection, ScrollQuery query, Sele
 
 Status ScrollOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
   VECTRON_RETURN_IF_ERROR(ValidateSelect(info.config, select_));
-  VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) {
-    if (options.origin != RequestOptions::Origin::kClient) return strict.Update(query_.filter);
-    return strict.Read(query_.limit, query_.filter);
+  VECTRON_RETURN_IF_ERROR(EnforceStrictMode(info, options, [this](const StrictModeChecker& strict) {
+    if (options.origin != RequestOptions::Origin::kClient)
+      return strict.CheckUpdateFilter(query_.filter);
+    return strict.CheckRead(query_.limit, query_.filter);
   }));
   return ValidateScroll(query_);
 }
@@ -534,7 +535,7 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
   }
   if (IsOrdered(query_)) return FinishOrdered(core, parts, pages, std::move(report));
   ScrollPage page;
-  const Status merged = MergeWithin(options, [&] {
+  const Status merged = MergeWithBudget(options, [&] {
     page = pages.size() == 1 ? std::move(*pages[0]) : MergePages(pages, query_.limit);
   });
   if (!merged.ok()) return reply_(merged);
@@ -557,7 +558,7 @@ void ScrollOperation::Finish(Core& core, const std::vector<Part<ScrollOperation>
 void ScrollOperation::FinishOrdered(Core& core, const std::vector<Part<ScrollOperation>*>& parts,
                                     const std::vector<ScrollPage*>& pages, RecordsReport report) {
   const bool is_descending = query_.order_by.has_value() && query_.order_by->is_descending;
-  const Status merged = MergeWithin(
+  const Status merged = MergeWithBudget(
       options, [&] { report.records = MergeOrdered(pages, is_descending, query_.limit); });
   if (!merged.ok()) return reply_(merged);
   if (query_.sample_seed.has_value()) {

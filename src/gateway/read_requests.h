@@ -56,8 +56,8 @@ cluster::ReadOptions ShardReadOptions(ShardId shard, const RequestOptions& optio
 //
 // With several shards, the first phase returns only ids and scores. A second phase fetches the
 // payloads and vectors of the merged top k from a state at least as recent. If one of those points
-// was modified or deleted in between, the search restarts. The last attempt asks the shards for
-// payloads and vectors together with the hits, so they always match the scores.
+// was modified or deleted in between, the search restarts. The last attempt reads payloads and
+// vectors together with the hits, so they always match the scores.
 class SearchOperation : public OperationBase {
  public:
   using Input = NoInput;
@@ -83,7 +83,8 @@ class SearchOperation : public OperationBase {
 
  private:
   void Merge(const std::vector<Part<SearchOperation>*>& parts, SearchReport* report) const;
-  void FetchTopHits(Core& core, CollectionId id, ReadSources found_on, SearchReport report);
+  void FetchTopHits(Core& core, CollectionId id, ReadSources first_phase_sources,
+                    SearchReport report);
   void OnFetched(Core& core, SearchReport report, StatusOr<RecordsReport> fetched);
   void RestartSearch(Core& core);
   void RestartSearchAfterBackoff(Core& core);
@@ -106,12 +107,12 @@ class GetOperation : public OperationBase {
 
   GetOperation(std::string collection, std::vector<PointId> ids, Select select,
                RequestOptions options, Callback<RecordsReport> done);
-  // Marks this as the fetch phase of a search or scroll on collection `found_in`, whose ids are
-  // already valid and charged. It fails with UNAVAILABLE if the name now refers to another
+  // Marks this as the fetch phase of a search or scroll on collection `collection_id`, whose ids
+  // are already valid and charged. It fails with UNAVAILABLE if the name now refers to another
   // collection.
-  void MarkAsFetchPhase(CollectionId found_in, ReadSources found_on) {
-    source_collection_ = found_in;
-    sources = std::move(found_on);
+  void MarkAsFetchPhase(CollectionId collection_id, ReadSources first_phase_sources) {
+    source_collection_ = collection_id;
+    sources = std::move(first_phase_sources);
   }
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;

@@ -8,7 +8,7 @@ namespace {
 
 // The weight of a new sample in a node's average latency is 1 / kLatencySmoothing.
 constexpr int kLatencySmoothing = 8;
-// A read leaves the local node only for one that is this many times faster.
+// A read goes to a remote node instead of the local one only if that is this many times faster.
 constexpr int kRemoteSpeedupMin = 2;
 
 bool IsServing(const cluster::ShardReplica& replica) {
@@ -43,7 +43,7 @@ size_t ReplicaSelector::Choose(const std::vector<cluster::ShardReplica>& replica
   MutexLock lock(mutex_);
   const Duration latency = loads_[replicas[preferred].node].latency;
   if (latency < kBusyLatency) return preferred;
-  // The preferred replica keeps its share, so its average stays current.
+  // The preferred replica still gets a share of the reads, so its average stays current.
   const size_t other = random_.Below(replicas.size());
   if (other == preferred || !IsServing(replicas[other])) return preferred;
   if (replicas[preferred].node != self_) return other;

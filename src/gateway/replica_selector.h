@@ -21,9 +21,9 @@ namespace vectron::gateway {
 // local replica. For shards without one, each request ranks the nodes at random and prefers the
 // first, so that its calls share packets and read index exchanges.
 //
-// While reads on the preferred node are slow, they are spread over all replicas instead. They leave
-// the local node only for nodes that respond much faster: if all nodes are equally busy, remote
-// calls would only add to the load.
+// While reads on the preferred node are slow, they are spread over all replicas instead. Local
+// reads move only to nodes that respond much faster: if all nodes are equally busy, remote calls
+// would only add to the load.
 //
 // Thread-safe.
 class ReplicaSelector {

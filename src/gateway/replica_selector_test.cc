@@ -14,7 +14,7 @@ class ReplicaSelectorTest : public ::testing::Test {
   static constexpr Duration kFast = ReplicaSelector::kBusyLatency / 10;
   static constexpr Duration kSlow = ReplicaSelector::kBusyLatency * 5;
 
-  static std::vector<cluster::ShardReplica> On(const std::vector<uint64_t>& nodes) {
+  static std::vector<cluster::ShardReplica> ReplicasOn(const std::vector<uint64_t>& nodes) {
     std::vector<cluster::ShardReplica> replicas(nodes.size());
     for (size_t i = 0; i < nodes.size(); ++i) replicas[i].node = NodeId(nodes[i]);
     return replicas;
@@ -40,7 +40,7 @@ class ReplicaSelectorTest : public ::testing::Test {
 };
 
 TEST_F(ReplicaSelectorTest, ReadsAreSpreadOnlyWhileTheLocalNodeIsBusy) {
-  const auto replicas = On({2, 1, 3});
+  const auto replicas = ReplicasOn({2, 1, 3});
   EXPECT_EQ(Shares(replicas, {{1, kFast}, {2, kFast}, {3, kFast}}).size(), 1u);
   auto shares = Shares(replicas, {{1, kSlow}, {2, kFast}, {3, kFast}});
   for (const uint64_t node : {1, 2, 3}) EXPECT_NEAR(shares[node], 1.0 / 3, 0.05);
@@ -48,7 +48,7 @@ TEST_F(ReplicaSelectorTest, ReadsAreSpreadOnlyWhileTheLocalNodeIsBusy) {
 }
 
 TEST_F(ReplicaSelectorTest, ReadsStayLocalUntilAnotherNodeIsLessBusy) {
-  const auto replicas = On({1, 2, 3});
+  const auto replicas = ReplicasOn({1, 2, 3});
   EXPECT_GT(Shares(replicas, {{1, kSlow}, {2, kSlow}, {3, kSlow}})[1], 0.97);
   auto shares = Shares(replicas, {{1, kSlow}, {2, kSlow}, {3, kFast}});
   EXPECT_LT(shares[2], 0.02);
@@ -56,19 +56,19 @@ TEST_F(ReplicaSelectorTest, ReadsStayLocalUntilAnotherNodeIsLessBusy) {
 }
 
 TEST_F(ReplicaSelectorTest, NodeThatHangsGetsOnlyProbes) {
-  Shares(On({1, 2, 3}), {{1, kSlow}, {2, kFast}, {3, kFast}});
-  EXPECT_LT(Shares(On({1, 2, 3}), {{1, kSlow}, {2, kFast}})[3], 0.05);
+  Shares(ReplicasOn({1, 2, 3}), {{1, kSlow}, {2, kFast}, {3, kFast}});
+  EXPECT_LT(Shares(ReplicasOn({1, 2, 3}), {{1, kSlow}, {2, kFast}})[3], 0.05);
 }
 
 TEST_F(ReplicaSelectorTest, JoiningReplicaIsNotChosen) {
-  auto replicas = On({1, 2, 3});
+  auto replicas = ReplicasOn({1, 2, 3});
   replicas[0].state = cluster::ReplicaState::kJoining;
   EXPECT_FALSE(Shares(replicas, {{2, kSlow}, {3, kSlow}}).contains(1));
 }
 
 TEST_F(ReplicaSelectorTest, RemoteShardsOfOneRequestShareANode) {
-  const auto first = On({2, 3, 4});
-  const auto second = On({4, 2, 3});
+  const auto first = ReplicasOn({2, 3, 4});
+  const auto second = ReplicasOn({4, 2, 3});
   for (int i = 0; i < 20; ++i) {
     const uint64_t ranking = selector_.NewRanking();
     EXPECT_EQ(first[selector_.Choose(first, ranking, now_)].node,

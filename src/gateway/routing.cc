@@ -14,8 +14,8 @@ using std::chrono::milliseconds;
 constexpr Duration kWatchTime = std::chrono::seconds(30);
 constexpr Duration kBackoffMin = milliseconds(20);
 constexpr Duration kBackoffMax = milliseconds(250);
-constexpr Duration kConfirmTimeout = std::chrono::seconds(2);
-constexpr Duration kConfirmRetryDelay = std::chrono::seconds(1);
+constexpr Duration kPeriodicRefreshTimeout = std::chrono::seconds(2);
+constexpr Duration kRefreshRetryDelay = std::chrono::seconds(1);
 
 }  // namespace
 
@@ -46,7 +46,7 @@ RoutingTable::RoutingTable(const Options& options)
 
 void RoutingTable::Start() {
   Watch();
-  if (options_.key_staleness_max > Duration::zero()) Confirm();
+  if (options_.key_staleness_max > Duration::zero()) RefreshPeriodically();
 }
 
 void RoutingTable::Stop() {
@@ -60,7 +60,7 @@ CachedMap RoutingTable::Cached() const {
   return cached_;
 }
 
-StatusOr<cluster::ClusterMapPtr> RoutingTable::KeyMap() const {
+StatusOr<cluster::ClusterMapPtr> RoutingTable::MapForAuth() const {
   const TimePoint now = options_.clock->Now();
   MutexLock lock(mutex_);
   const bool is_trusted =
@@ -73,7 +73,7 @@ StatusOr<cluster::ClusterMapPtr> RoutingTable::KeyMap() const {
 }
 
 void RoutingTable::Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done) {
-  if (!Enter()) {
+  if (!BeginCall()) {
     done(MakeError(Reason::kShuttingDown, "the gateway is shutting down"));
     return;
   }
@@ -91,11 +91,11 @@ void RoutingTable::Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> d
         }
         done(std::move(installed));
       });
-  Leave();
+  EndCall();
 }
 
-void RoutingTable::RefreshPast(uint64_t version, Deadline deadline,
-                               Callback<cluster::ClusterMapPtr> done) {
+void RoutingTable::RefreshIfStale(uint64_t version, Deadline deadline,
+                                  Callback<cluster::ClusterMapPtr> done) {
   cluster::ClusterMapPtr map = Map();
   if (map != nullptr && map->version > version) {
     done(std::move(map));
@@ -105,14 +105,14 @@ void RoutingTable::RefreshPast(uint64_t version, Deadline deadline,
 }
 
 void RoutingTable::Watch() {
-  if (!Enter()) return;
+  if (!BeginCall()) return;
   const cluster::ClusterMapPtr map = Map();
   options_.placement->WatchMap(map == nullptr ? 0 : map->version,
                                options_.clock->Now() + kWatchTime,
                                [weak = weak_from_this()](StatusOr<cluster::ClusterMapPtr> result) {
                                  if (auto self = weak.lock()) self->OnWatched(std::move(result));
                                });
-  Leave();
+  EndCall();
 }
 
 void RoutingTable::OnWatched(StatusOr<cluster::ClusterMapPtr> result) {
@@ -129,15 +129,15 @@ void RoutingTable::OnWatched(StatusOr<cluster::ClusterMapPtr> result) {
   }
   if (!result.ok()) {
     VECTRON_LOG_DEBUG("watching the cluster map: {}", result.status().ToString());
-    if (!Enter()) return;
+    if (!BeginCall()) return;
     Install({options_.poll_peers ? options_.poll_peers() : nullptr, /*is_placement_down=*/true});
-    Leave();
+    EndCall();
     RunAfter(delay, &RoutingTable::Watch);
     return;
   }
   const cluster::ClusterMapPtr before = Map();
-  const cluster::ClusterMapPtr now = Install({*std::move(result)});
-  if (now != before) {
+  const cluster::ClusterMapPtr after = Install({*std::move(result)});
+  if (after != before) {
     Watch();
   } else {
     // The map is unchanged. Pause to avoid a busy loop if the watch returned early.
@@ -145,24 +145,24 @@ void RoutingTable::OnWatched(StatusOr<cluster::ClusterMapPtr> result) {
   }
 }
 
-void RoutingTable::Confirm() {
-  if (!Enter()) return;
-  Refresh(options_.clock->Now() + kConfirmTimeout,
+void RoutingTable::RefreshPeriodically() {
+  if (!BeginCall()) return;
+  Refresh(options_.clock->Now() + kPeriodicRefreshTimeout,
           [self = shared_from_this()](const StatusOr<cluster::ClusterMapPtr>& map) {
             const Duration period = self->options_.key_staleness_max / 8;
-            self->RunAfter(map.ok() ? period : std::min(period, kConfirmRetryDelay),
-                           &RoutingTable::Confirm);
+            self->RunAfter(map.ok() ? period : std::min(period, kRefreshRetryDelay),
+                           &RoutingTable::RefreshPeriodically);
           });
-  Leave();
+  EndCall();
 }
 
 void RoutingTable::RunAfter(Duration delay, void (RoutingTable::*step)()) {
   // The owner may destroy the timer queue once this table is stopped.
-  if (!Enter()) return;
+  if (!BeginCall()) return;
   options_.timers->RunAfter(delay, [weak = weak_from_this(), step] {
     if (auto self = weak.lock()) std::invoke(step, *self);
   });
-  Leave();
+  EndCall();
 }
 
 cluster::ClusterMapPtr RoutingTable::Install(CachedMap update) {
@@ -172,14 +172,14 @@ cluster::ClusterMapPtr RoutingTable::Install(CachedMap update) {
   return cached_.map;
 }
 
-bool RoutingTable::Enter() {
+bool RoutingTable::BeginCall() {
   MutexLock lock(mutex_);
   if (stopped_) return false;
   ++calls_;
   return true;
 }
 
-void RoutingTable::Leave() {
+void RoutingTable::EndCall() {
   MutexLock lock(mutex_);
   if (--calls_ == 0) idle_.NotifyAll();
 }

@@ -37,7 +37,7 @@ struct CachedMap {
   // The watch has failed on every placement member, and none has responded since.
   bool is_placement_down = false;
 
-  // Whether this has a newer map than `other`, or knows of an outage that `other` does not.
+  // Whether this has a newer map than `other`, or the same map with is_placement_down newly set.
   bool Supersedes(const CachedMap& other) const {
     if (map == nullptr) return false;
     return other.map == nullptr || map->version > other.map->version ||
@@ -47,7 +47,7 @@ struct CachedMap {
 
 // The gateway's cached cluster map, kept up to date by a watch on placement, and from other nodes
 // while that fails. The cache may be stale at any time. Workers reject requests routed with an old
-// epoch, and RefreshPast then fetches a newer map. Thread-safe.
+// epoch, and RefreshIfStale then fetches a newer map. Thread-safe.
 class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
  public:
   // The pointers must remain valid until Stop() returns.
@@ -69,13 +69,13 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
 
   CachedMap Cached() const;
   cluster::ClusterMapPtr Map() const { return Cached().map; }
-  // See Gateway::KeyMap.
-  StatusOr<cluster::ClusterMapPtr> KeyMap() const;
+  // See Gateway::MapForAuth.
+  StatusOr<cluster::ClusterMapPtr> MapForAuth() const;
 
   // Reads the map from placement. The result includes every change made before the call.
   void Refresh(Deadline deadline, Callback<cluster::ClusterMapPtr> done);
   // Returns the cached map if it is newer than `version`. Otherwise, calls Refresh.
-  void RefreshPast(uint64_t version, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
+  void RefreshIfStale(uint64_t version, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
 
  private:
   void Watch();
@@ -83,12 +83,13 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
   void RunAfter(Duration delay, void (RoutingTable::*step)());
   // Refreshes the map periodically. The watch is not enough to bound staleness, because the member
   // that serves it may itself be behind.
-  void Confirm();
+  void RefreshPeriodically();
   // Caches `update`, except for a map that is not newer, and returns the cached map.
   cluster::ClusterMapPtr Install(CachedMap update);
-  // Enter and Leave bracket each call to placement. Enter returns false once the table is stopped.
-  bool Enter();
-  void Leave();
+  // BeginCall and EndCall bracket each call to placement. BeginCall returns false once the table is
+  // stopped.
+  bool BeginCall();
+  void EndCall();
 
   const Options options_;
 

@@ -10,7 +10,7 @@
 namespace vectron::gateway {
 namespace {
 
-class KeyMapTest : public ::testing::Test {
+class MapForAuthTest : public ::testing::Test {
  protected:
   struct SteppedClock final : Clock {
     TimePoint Now() const override { return now; }
@@ -32,18 +32,18 @@ class KeyMapTest : public ::testing::Test {
       .placement = &cluster_, .clock = &clock_, .key_staleness_max = kStalenessMax});
 };
 
-TEST_F(KeyMapTest, IsTrustedOnlyForALimitedTimeAfterPlacementConfirmedIt) {
-  EXPECT_EQ(ReasonOf(table_->KeyMap().status()), Reason::kUnavailable);
+TEST_F(MapForAuthTest, IsTrustedOnlyForALimitedTimeAfterPlacementConfirmedIt) {
+  EXPECT_EQ(ReasonOf(table_->MapForAuth().status()), Reason::kUnavailable);
   Refresh();
   clock_.now += kStalenessMax;
-  cluster_.FailMaps(MakeError(Reason::kUnavailable, "no quorum"));
+  cluster_.FailGetMap(MakeError(Reason::kUnavailable, "no quorum"));
   Refresh();
-  EXPECT_TRUE(table_->KeyMap().ok());
+  EXPECT_TRUE(table_->MapForAuth().ok());
   clock_.now += std::chrono::seconds(1);
-  EXPECT_EQ(ReasonOf(table_->KeyMap().status()), Reason::kUnavailable);
-  cluster_.FailMaps(OkStatus());
+  EXPECT_EQ(ReasonOf(table_->MapForAuth().status()), Reason::kUnavailable);
+  cluster_.FailGetMap(OkStatus());
   Refresh();
-  EXPECT_TRUE(table_->KeyMap().ok());
+  EXPECT_TRUE(table_->MapForAuth().ok());
 }
 
 }  // namespace

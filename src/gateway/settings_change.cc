@@ -13,7 +13,7 @@ constexpr int kAttemptsMax = 64;
 struct Change {
   Gateway& gateway;
   const std::string collection;
-  const std::function<Status(cluster::CollectionSettings*)> alter;
+  const std::function<Status(cluster::CollectionSettings*)> modify;
   const Deadline deadline;
   Callback<uint64_t> done;
   int attempts = 0;
@@ -24,7 +24,7 @@ void AttemptSettingsChange(const std::shared_ptr<Change>& change);
 void SubmitSettingsChange(const std::shared_ptr<Change>& change,
                           const cluster::CollectionSettings& from) {
   cluster::CollectionSettings to = from;
-  Status status = change->alter(&to);
+  Status status = change->modify(&to);
   if (!status.ok()) return change->done(std::move(status));
   change->gateway.ChangeCluster(
       cluster::ChangeSettings{from, std::move(to)}, change->deadline,
@@ -55,10 +55,10 @@ void AttemptSettingsChange(const std::shared_ptr<Change>& change) {
 }  // namespace
 
 void ChangeSettings(Gateway* gateway, std::string collection,
-                    std::function<Status(cluster::CollectionSettings*)> alter, Deadline deadline,
+                    std::function<Status(cluster::CollectionSettings*)> modify, Deadline deadline,
                     Callback<uint64_t> done) {
   AttemptSettingsChange(std::make_shared<Change>(
-      Change{*gateway, std::move(collection), std::move(alter), deadline, std::move(done)}));
+      Change{*gateway, std::move(collection), std::move(modify), deadline, std::move(done)}));
 }
 
 }  // namespace vectron::gateway

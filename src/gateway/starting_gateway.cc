@@ -148,10 +148,10 @@ void StartingGateway::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey
   if (Gateway* gateway = GatewayOrFail(&done)) gateway->ListApiKeys(deadline, std::move(done));
 }
 
-StatusOr<cluster::ClusterMapPtr> StartingGateway::KeyMap() const {
+StatusOr<cluster::ClusterMapPtr> StartingGateway::MapForAuth() const {
   const Gateway* const gateway = gateway_.load(std::memory_order_acquire);
   if (gateway == nullptr) return Starting();
-  return gateway->KeyMap();
+  return gateway->MapForAuth();
 }
 
 void StartingGateway::VerifyShard(std::string collection, ShardId shard, RequestOptions options,

@@ -52,7 +52,7 @@ class StartingGateway final : public Gateway {
   void CompactShard(std::string collection, ShardId shard, RequestOptions options,
                     Callback<CompactReport> done) override;
   void ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey>> done) override;
-  StatusOr<cluster::ClusterMapPtr> KeyMap() const override;
+  StatusOr<cluster::ClusterMapPtr> MapForAuth() const override;
   void VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                    Callback<VerifyReport> done) override;
   NodeId node() const override;

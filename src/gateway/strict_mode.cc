@@ -17,13 +17,13 @@ namespace {
 
 using Type = PayloadType;
 
-constexpr std::pair<std::string_view, std::optional<bool> StrictMode::*> kSwitches[] = {
+constexpr std::pair<std::string_view, std::optional<bool> StrictMode::*> kBoolFields[] = {
     {"enabled", &StrictMode::enabled},
     {"search_allow_exact", &StrictMode::search_allow_exact},
     {"unindexed_filtering_retrieve", &StrictMode::unindexed_filtering_retrieve},
     {"unindexed_filtering_update", &StrictMode::unindexed_filtering_update},
 };
-constexpr std::pair<std::string_view, std::optional<uint64_t> StrictMode::*> kNumbers[] = {
+constexpr std::pair<std::string_view, std::optional<uint64_t> StrictMode::*> kIntegerFields[] = {
     {"max_query_limit", &StrictMode::max_query_limit},
     {"max_timeout", &StrictMode::max_timeout},
     {"search_max_hnsw_ef", &StrictMode::search_max_hnsw_ef},
@@ -99,8 +99,8 @@ Status ReadVectorLimits(const VectorLimitsField& field, Value value, StrictMode*
 Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
   const bool is_null = value.is_null();  // Null is treated as absent.
   Status status;
-  if (ReadInto<bool>(kSwitches, name, value, mode, &status) ||
-      ReadInto<uint64_t>(kNumbers, name, value, mode, &status)) {
+  if (ReadInto<bool>(kBoolFields, name, value, mode, &status) ||
+      ReadInto<uint64_t>(kIntegerFields, name, value, mode, &status)) {
     if (mode->read_rate_limit == uint64_t{0} || mode->write_rate_limit == uint64_t{0}) {
       return InvalidArgument(fmt::format("strict_mode_config.{}: must be at least 1", name));
     }
@@ -144,10 +144,10 @@ bool IndexSupports(const PayloadIndex& index, const MatchValues& match) {
   return finds_integers || finds_strings || index.type == Type::kBool;
 }
 
-// Returns whether Qdrant would use `index` to evaluate `test`.
-bool IndexSupports(const PayloadIndex& index, const ValuePredicate& test) {
-  if (const auto* match = std::get_if<MatchValues>(&test)) return IndexSupports(index, *match);
-  if (const auto* text = std::get_if<MatchText>(&test)) {
+// Returns whether Qdrant would use `index` to evaluate `predicate`.
+bool IndexSupports(const PayloadIndex& index, const ValuePredicate& predicate) {
+  if (const auto* match = std::get_if<MatchValues>(&predicate)) return IndexSupports(index, *match);
+  if (const auto* text = std::get_if<MatchText>(&predicate)) {
     if (text->kind == MatchText::Kind::kPrefix) {
       return index.type == Type::kKeyword && index.prefix.value_or(false);
     }
@@ -155,15 +155,15 @@ bool IndexSupports(const PayloadIndex& index, const ValuePredicate& test) {
     if (index.type != Type::kText) return false;
     return text->kind != MatchText::Kind::kPhrase || index.text.phrase_matching.value_or(false);
   }
-  if (std::holds_alternative<NumberRange>(test)) {
+  if (std::holds_alternative<NumberRange>(predicate)) {
     return index.type == Type::kFloat ||
            (index.type == Type::kInteger && index.range.value_or(true));
   }
-  if (std::holds_alternative<TimeRange>(test)) return index.type == Type::kDatetime;
+  if (std::holds_alternative<TimeRange>(predicate)) return index.type == Type::kDatetime;
   return index.type == Type::kGeo;
 }
 
-Status Unindexed(std::string_view path, std::string_view what = "") {
+Status MissingIndexError(std::string_view path, std::string_view what = "") {
   return InvalidArgument(fmt::format(
       "Index required but not found for \"{}\"{}. Help: Create an index for this key or use a "
       "different filter.",
@@ -186,14 +186,14 @@ StatusOr<StrictMode> ParseStrictMode(std::string_view json) {
   return mode;
 }
 
-std::string WriteStrictMode(const StrictMode& mode) {
+std::string SerializeStrictMode(const StrictMode& mode) {
   std::string out;
   JsonWriter json(&out);
   json.Begin('{');
-  for (const auto& [name, member] : kSwitches) {
+  for (const auto& [name, member] : kBoolFields) {
     if ((mode.*member).has_value()) json.Key(name).Value(*(mode.*member));
   }
-  for (const auto& [name, member] : kNumbers) {
+  for (const auto& [name, member] : kIntegerFields) {
     if ((mode.*member).has_value()) json.Key(name).Value(*(mode.*member));
   }
   if (mode.search_max_oversampling.has_value()) {
@@ -211,14 +211,15 @@ std::string WriteStrictMode(const StrictMode& mode) {
   return out;
 }
 
-StatusOr<std::optional<StrictModeCheck>> StrictModeCheck::Of(const cluster::CollectionInfo& info) {
+StatusOr<std::optional<StrictModeChecker>> StrictModeChecker::ForCollection(
+    const cluster::CollectionInfo& info) {
   VECTRON_ASSIGN_OR_RETURN(StrictMode mode, ParseStrictMode(info.attributes.strict_mode));
-  if (!mode.enabled.value_or(false)) return std::optional<StrictModeCheck>();
-  return std::optional<StrictModeCheck>(StrictModeCheck(info, std::move(mode)));
+  if (!mode.enabled.value_or(false)) return std::optional<StrictModeChecker>();
+  return std::optional<StrictModeChecker>(StrictModeChecker(info, std::move(mode)));
 }
 
-Status StrictModeCheck::AtMost(const std::optional<uint64_t>& limit, uint64_t value,
-                               std::string_view what) {
+Status StrictModeChecker::CheckAtMost(const std::optional<uint64_t>& limit, uint64_t value,
+                                      std::string_view what) {
   if (!limit.has_value() || value <= *limit) return OkStatus();
   return InvalidArgument(
       fmt::format("Limit exceeded {} > {} for \"{}\". Help: Reduce the \"{}\" parameter to or "
@@ -226,11 +227,11 @@ Status StrictModeCheck::AtMost(const std::optional<uint64_t>& limit, uint64_t va
                   value, *limit, what, what, *limit));
 }
 
-Status StrictModeCheck::Timeout(std::optional<uint64_t> seconds) const {
-  return AtMost(mode_.max_timeout, seconds.value_or(0), "timeout");
+Status StrictModeChecker::CheckTimeout(std::optional<uint64_t> seconds) const {
+  return CheckAtMost(mode_.max_timeout, seconds.value_or(0), "timeout");
 }
 
-Status StrictModeCheck::Params(const model::SearchParams& params) const {
+Status StrictModeChecker::CheckParams(const model::SearchParams& params) const {
   if (params.exact() && !mode_.search_allow_exact.value_or(true)) {
     return InvalidArgument("Exact search disabled! Help: Set exact=false.");
   }
@@ -241,11 +242,11 @@ Status StrictModeCheck::Params(const model::SearchParams& params) const {
                     "\"oversampling\" parameter to or below {}.",
                     params.oversampling(), *limit, *limit));
   }
-  return AtMost(mode_.search_max_hnsw_ef, params.ef(), "hnsw_ef");
+  return CheckAtMost(mode_.search_max_hnsw_ef, params.ef(), "hnsw_ef");
 }
 
-Status StrictModeCheck::FilterWithin(const FilterRef& filter,
-                                     const std::optional<bool>& allows_unindexed) const {
+Status StrictModeChecker::CheckFilter(const FilterRef& filter,
+                                      const std::optional<bool>& allows_unindexed) const {
   if (filter.empty()) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const Filter parsed, CompileFilter(filter));
   uint64_t count = 0;
@@ -265,82 +266,85 @@ Status StrictModeCheck::FilterWithin(const FilterRef& filter,
         "Condition size limit reached ({} > {}). Help: Reduce the size of your condition.", size,
         *mode_.condition_max_size));
   }
-  return allows_unindexed.value_or(true) ? OkStatus() : Indexed(parsed);
+  return allows_unindexed.value_or(true) ? OkStatus() : CheckIndexed(parsed);
 }
 
-Status StrictModeCheck::Indexed(const Filter& filter) const {
+Status StrictModeChecker::CheckIndexed(const Filter& filter) const {
   Status status;
   ForEachCondition(filter, "", [&](const Condition& condition, const std::string& path_prefix) {
     const auto* field = std::get_if<FieldCondition>(&condition.body);
     if (field == nullptr || !status.ok()) return;
     const std::string path = path_prefix + field->path.ToString();
     const auto index = info_.payload_schema.find(path);
-    const bool is_indexed =
-        index != info_.payload_schema.end() &&
-        std::all_of(field->predicates.begin(), field->predicates.end(),
-                    [&](const ValuePredicate& test) { return IndexSupports(index->second, test); });
-    if (!is_indexed) status = Unindexed(path);
+    const bool is_indexed = index != info_.payload_schema.end() &&
+                            std::all_of(field->predicates.begin(), field->predicates.end(),
+                                        [&](const ValuePredicate& predicate) {
+                                          return IndexSupports(index->second, predicate);
+                                        });
+    if (!is_indexed) status = MissingIndexError(path);
   });
   return status;
 }
 
-Status StrictModeCheck::Retrieval(const FilterRef& filter) const {
-  return FilterWithin(filter, mode_.unindexed_filtering_retrieve);
+Status StrictModeChecker::CheckReadFilter(const FilterRef& filter) const {
+  return CheckFilter(filter, mode_.unindexed_filtering_retrieve);
 }
 
-Status StrictModeCheck::Read(uint64_t limit, const FilterRef& filter) const {
-  VECTRON_RETURN_IF_ERROR(Limit(limit));
-  return Retrieval(filter);
+Status StrictModeChecker::CheckRead(uint64_t limit, const FilterRef& filter) const {
+  VECTRON_RETURN_IF_ERROR(CheckLimit(limit));
+  return CheckReadFilter(filter);
 }
 
-Status StrictModeCheck::Update(const FilterRef& filter) const {
-  return FilterWithin(filter, mode_.unindexed_filtering_update);
+Status StrictModeChecker::CheckUpdateFilter(const FilterRef& filter) const {
+  return CheckFilter(filter, mode_.unindexed_filtering_update);
 }
 
-Status StrictModeCheck::Searches(const std::vector<SearchQuery>& queries) const {
-  VECTRON_RETURN_IF_ERROR(AtMost(mode_.search_max_batchsize, queries.size(), "search batch size"));
+Status StrictModeChecker::CheckSearches(const std::vector<SearchQuery>& queries) const {
+  VECTRON_RETURN_IF_ERROR(
+      CheckAtMost(mode_.search_max_batchsize, queries.size(), "search batch size"));
   for (const SearchQuery& query : queries) {
-    VECTRON_RETURN_IF_ERROR(Limit(query.k - query.offset));
-    VECTRON_RETURN_IF_ERROR(Params(query.params));
-    VECTRON_RETURN_IF_ERROR(Retrieval(query.filter));
+    VECTRON_RETURN_IF_ERROR(CheckLimit(query.k - query.offset));
+    VECTRON_RETURN_IF_ERROR(CheckParams(query.params));
+    VECTRON_RETURN_IF_ERROR(CheckReadFilter(query.filter));
   }
   return OkStatus();
 }
 
-Status StrictModeCheck::Queries(const std::vector<QueryTree>& queries) const {
-  VECTRON_RETURN_IF_ERROR(AtMost(mode_.search_max_batchsize, queries.size(), "search batch size"));
-  for (const QueryTree& query : queries) VECTRON_RETURN_IF_ERROR(Tree(query));
+Status StrictModeChecker::CheckQueries(const std::vector<QueryTree>& queries) const {
+  VECTRON_RETURN_IF_ERROR(
+      CheckAtMost(mode_.search_max_batchsize, queries.size(), "search batch size"));
+  for (const QueryTree& query : queries) VECTRON_RETURN_IF_ERROR(CheckQuery(query));
   return OkStatus();
 }
 
-Status StrictModeCheck::Tree(const QueryTree& tree) const {
-  VECTRON_RETURN_IF_ERROR(Limit(tree.limit));
-  VECTRON_RETURN_IF_ERROR(Params(tree.params));
-  VECTRON_RETURN_IF_ERROR(Retrieval(tree.filter));
-  VECTRON_RETURN_IF_ERROR(Retrieval(tree.idf_corpus));
+Status StrictModeChecker::CheckQuery(const QueryTree& tree) const {
+  VECTRON_RETURN_IF_ERROR(CheckLimit(tree.limit));
+  VECTRON_RETURN_IF_ERROR(CheckParams(tree.params));
+  VECTRON_RETURN_IF_ERROR(CheckReadFilter(tree.filter));
+  VECTRON_RETURN_IF_ERROR(CheckReadFilter(tree.idf_corpus));
   if (const auto* formula = std::get_if<FormulaQuery>(&tree.query)) {
-    VECTRON_RETURN_IF_ERROR(Formula(formula->formula));
+    VECTRON_RETURN_IF_ERROR(CheckFormula(formula->formula));
   }
-  for (const QueryTree& prefetch : tree.prefetches) VECTRON_RETURN_IF_ERROR(Tree(prefetch));
+  for (const QueryTree& prefetch : tree.prefetches) VECTRON_RETURN_IF_ERROR(CheckQuery(prefetch));
   return OkStatus();
 }
 
-Status StrictModeCheck::Formula(const Expression& term) const {
+Status StrictModeChecker::CheckFormula(const Expression& term) const {
   using Op = Expression::Op;
-  if (term.op == Op::kCondition) return Retrieval(term.condition);
+  if (term.op == Op::kCondition) return CheckReadFilter(term.condition);
   const bool names_field =
       term.op == Op::kField || term.op == Op::kTimeField || term.op == Op::kGeoDistance;
   if (names_field && !mode_.unindexed_filtering_retrieve.value_or(true) &&
       !info_.payload_schema.contains(term.path.ToString())) {
-    return Unindexed(term.path.ToString(), " in the formula expression");
+    return MissingIndexError(term.path.ToString(), " in the formula expression");
   }
-  for (const Expression& operand : term.operands) VECTRON_RETURN_IF_ERROR(Formula(operand));
+  for (const Expression& operand : term.operands) VECTRON_RETURN_IF_ERROR(CheckFormula(operand));
   return OkStatus();
 }
 
-Status StrictModeCheck::Groups(const GroupQuery& query) const {
-  VECTRON_RETURN_IF_ERROR(Limit(uint64_t{query.query.limit} * query.group_size));
-  VECTRON_RETURN_IF_ERROR(Tree(query.query));
+Status StrictModeChecker::CheckGroups(const GroupQuery& query) const {
+  VECTRON_RETURN_IF_ERROR(CheckLimit(uint64_t{query.query.limit} * query.group_size));
+  VECTRON_RETURN_IF_ERROR(CheckQuery(query.query));
   if (mode_.unindexed_filtering_retrieve.value_or(true)) return OkStatus();
   const std::string path = query.group_by.ToString();
   const auto index = info_.payload_schema.find(path);
@@ -355,7 +359,7 @@ Status StrictModeCheck::Groups(const GroupQuery& query) const {
       fmt::format("Index of type \"{}\" found for \"{}\". {}", type, path, kHelp));
 }
 
-Status StrictModeCheck::VectorSize(const NamedVector& vector) const {
+Status StrictModeChecker::CheckVectorSize(const NamedVector& vector) const {
   const auto check = [&](const StrictMode::VectorLimits& limits, uint64_t size,
                          std::string_view unit) {
     if (!limits.has_value()) return OkStatus();
@@ -371,7 +375,7 @@ Status StrictModeCheck::VectorSize(const NamedVector& vector) const {
   return check(mode_.sparse_config, vector.indices.size(), "values");
 }
 
-Status StrictModeCheck::Growth(uint64_t point_count) const {
+Status StrictModeChecker::CheckGrowth(uint64_t point_count) const {
   const auto check = [](const std::optional<uint64_t>& limit, uint64_t size,
                         std::string_view name) {
     if (!limit.has_value() || size < *limit) return OkStatus();
@@ -390,22 +394,23 @@ Status StrictModeCheck::Growth(uint64_t point_count) const {
                "max_collection_vector_size_bytes");
 }
 
-Status StrictModeCheck::Write(const WriteOp& op) const {
+Status StrictModeChecker::CheckWrite(const WriteOp& op) const {
   for (const Point& point : WrittenPoints(op)) {
-    for (const NamedVector& vector : point.vectors) VECTRON_RETURN_IF_ERROR(VectorSize(vector));
+    for (const NamedVector& vector : point.vectors)
+      VECTRON_RETURN_IF_ERROR(CheckVectorSize(vector));
   }
   if (const auto* upsert = std::get_if<UpsertPoints>(&op)) {
-    VECTRON_RETURN_IF_ERROR(Update(upsert->condition));
-    return AtMost(mode_.upsert_max_batchsize, upsert->points.size(), "upsert limit");
+    VECTRON_RETURN_IF_ERROR(CheckUpdateFilter(upsert->condition));
+    return CheckAtMost(mode_.upsert_max_batchsize, upsert->points.size(), "upsert limit");
   }
   if (const auto* update = std::get_if<UpdateVectors>(&op)) {
-    VECTRON_RETURN_IF_ERROR(Update(update->condition));
-    return AtMost(mode_.upsert_max_batchsize, update->points.size(), "update limit");
+    VECTRON_RETURN_IF_ERROR(CheckUpdateFilter(update->condition));
+    return CheckAtMost(mode_.upsert_max_batchsize, update->points.size(), "update limit");
   }
   return OkStatus();
 }
 
-Status StrictModeCheck::NewIndex(const std::string& field) const {
+Status StrictModeChecker::CheckNewIndex(const std::string& field) const {
   const uint64_t count = info_.payload_schema.size();
   const bool is_new = !info_.payload_schema.contains(field);
   if (!is_new || count < mode_.max_payload_index_count.value_or(~uint64_t{0})) return OkStatus();

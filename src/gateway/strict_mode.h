@@ -59,47 +59,51 @@ struct StrictMode {
 // Parses a strict_mode_config object, ignoring null members. An empty string means no limits.
 // Errors: INVALID_ARGUMENT for invalid values, UNSUPPORTED for limits that are not implemented.
 StatusOr<StrictMode> ParseStrictMode(std::string_view json);
-std::string WriteStrictMode(const StrictMode& mode);
+std::string SerializeStrictMode(const StrictMode& mode);
 
 // Checks requests against a collection's strict mode. Each method returns INVALID_ARGUMENT, naming
 // the limit that was exceeded.
-class StrictModeCheck {
+class StrictModeChecker {
  public:
   // Returns nullopt if strict mode is not configured or not enabled. `info` must outlive the
   // result.
-  static StatusOr<std::optional<StrictModeCheck>> Of(const cluster::CollectionInfo& info);
+  static StatusOr<std::optional<StrictModeChecker>> ForCollection(
+      const cluster::CollectionInfo& info);
 
-  Status Timeout(std::optional<uint64_t> seconds) const;
-  Status Limit(uint64_t limit) const { return AtMost(mode_.max_query_limit, limit, "limit"); }
-  Status Retrieval(const FilterRef& filter) const;
+  Status CheckTimeout(std::optional<uint64_t> seconds) const;
+  Status CheckLimit(uint64_t limit) const {
+    return CheckAtMost(mode_.max_query_limit, limit, "limit");
+  }
+  Status CheckReadFilter(const FilterRef& filter) const;
   // Checks a read of up to `limit` results with `filter`.
-  Status Read(uint64_t limit, const FilterRef& filter) const;
-  Status Update(const FilterRef& filter) const;
-  Status Searches(const std::vector<SearchQuery>& queries) const;
-  Status Queries(const std::vector<QueryTree>& queries) const;
-  Status Groups(const GroupQuery& query) const;
-  Status Write(const WriteOp& op) const;
+  Status CheckRead(uint64_t limit, const FilterRef& filter) const;
+  Status CheckUpdateFilter(const FilterRef& filter) const;
+  Status CheckSearches(const std::vector<SearchQuery>& queries) const;
+  Status CheckQueries(const std::vector<QueryTree>& queries) const;
+  Status CheckGroups(const GroupQuery& query) const;
+  Status CheckWrite(const WriteOp& op) const;
   // Checks that a collection of `point_count` points may grow.
-  Status Growth(uint64_t point_count) const;
-  Status NewIndex(const std::string& field) const;
+  Status CheckGrowth(uint64_t point_count) const;
+  Status CheckNewIndex(const std::string& field) const;
 
  private:
-  StrictModeCheck(const cluster::CollectionInfo& info, StrictMode mode)
+  StrictModeChecker(const cluster::CollectionInfo& info, StrictMode mode)
       : info_(info), mode_(std::move(mode)) {}
 
-  static Status AtMost(const std::optional<uint64_t>& limit, uint64_t value, std::string_view what);
-  Status Params(const model::SearchParams& params) const;
-  Status FilterWithin(const FilterRef& filter, const std::optional<bool>& allows_unindexed) const;
-  Status Indexed(const Filter& filter) const;
-  Status Formula(const Expression& term) const;
-  Status VectorSize(const NamedVector& vector) const;
-  Status Tree(const QueryTree& tree) const;
+  static Status CheckAtMost(const std::optional<uint64_t>& limit, uint64_t value,
+                            std::string_view what);
+  Status CheckParams(const model::SearchParams& params) const;
+  Status CheckFilter(const FilterRef& filter, const std::optional<bool>& allows_unindexed) const;
+  Status CheckIndexed(const Filter& filter) const;
+  Status CheckFormula(const Expression& term) const;
+  Status CheckVectorSize(const NamedVector& vector) const;
+  Status CheckQuery(const QueryTree& tree) const;
 
   const cluster::CollectionInfo& info_;
   const StrictMode mode_;
 };
 
-// Checks the timeout and calls check(StrictModeCheck). Returns OK without checking if strict mode
+// Checks the timeout and calls check(StrictModeChecker). Returns OK without checking if strict mode
 // is off or the request is an internal stage of a query.
 template <typename Check>
 Status EnforceStrictMode(const cluster::CollectionInfo& info, const RequestOptions& options,
@@ -107,9 +111,10 @@ Status EnforceStrictMode(const cluster::CollectionInfo& info, const RequestOptio
   if (info.attributes.strict_mode.empty() || options.origin == RequestOptions::Origin::kQuery) {
     return OkStatus();
   }
-  VECTRON_ASSIGN_OR_RETURN(const std::optional<StrictModeCheck> strict, StrictModeCheck::Of(info));
+  VECTRON_ASSIGN_OR_RETURN(const std::optional<StrictModeChecker> strict,
+                           StrictModeChecker::ForCollection(info));
   if (!strict.has_value()) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(strict->Timeout(options.timeout_s));
+  VECTRON_RETURN_IF_ERROR(strict->CheckTimeout(options.timeout_s));
   return check(*strict);
 }
 

@@ -18,19 +18,20 @@ class StrictModeTest : public testing::Test {
     return std::string(EnforceStrictMode(info_, options, check).message());
   }
   std::string FilterError(const std::string& filter) const {
-    return CheckMessage(
-        [&](const StrictModeCheck& strict) { return strict.Retrieval(JsonFilter(filter)); });
+    return CheckMessage([&](const StrictModeChecker& strict) {
+      return strict.CheckReadFilter(JsonFilter(filter));
+    });
   }
 
   cluster::CollectionInfo info_;
 };
 
 TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClients) {
-  const auto search = [](const StrictModeCheck& strict) {
+  const auto search = [](const StrictModeChecker& strict) {
     SearchQuery query{.k = 15, .offset = 10};
     query.params.set_ef(9);
     query.params.set_exact(true);
-    return strict.Searches({query});
+    return strict.CheckSearches({query});
   };
   EXPECT_EQ(CheckMessage(search), "");
   SetMode(R"({"max_query_limit":4})");
@@ -78,7 +79,7 @@ TEST_F(StrictModeTest, LimitsConditionCountAndSize) {
 }
 
 TEST_F(StrictModeTest, RejectsInvalidConfig) {
-  EXPECT_EQ(WriteStrictMode(*ParseStrictMode(R"({"max_timeout":null,"enabled":true})")),
+  EXPECT_EQ(SerializeStrictMode(*ParseStrictMode(R"({"max_timeout":null,"enabled":true})")),
             R"({"enabled":true})");
   EXPECT_THAT(std::string(ParseStrictMode(R"({"max_timeout":-1})").status().message()),
               HasSubstr("max_timeout"));

@@ -84,9 +84,10 @@ Status WriteOperation::Validate(const cluster::CollectionInfo& info, const Limit
   VECTRON_RETURN_IF_ERROR(ValidateSession(options.write_session));
   if (options.origin == RequestOptions::Origin::kClient) {
     VECTRON_RETURN_IF_ERROR(
-        EnforceStrictMode(info, options, [this](const StrictModeCheck& strict) -> Status {
-          VECTRON_RETURN_IF_ERROR(strict.Write(op_));
-          return stored_point_count_.has_value() ? strict.Growth(*stored_point_count_) : OkStatus();
+        EnforceStrictMode(info, options, [this](const StrictModeChecker& strict) -> Status {
+          VECTRON_RETURN_IF_ERROR(strict.CheckWrite(op_));
+          return stored_point_count_.has_value() ? strict.CheckGrowth(*stored_point_count_)
+                                                 : OkStatus();
         }));
   }
   return ValidateWrite(info.config, op_, limits);

@@ -15,9 +15,9 @@ namespace vectron::gateway {
 //
 // A write to several shards uses the same session and sequence on all of them. This is unambiguous
 // because each shard has its own session table and receives one part of the write. If a shard
-// splits during the write, both halves inherit its table. Each half therefore knows whether the
-// part was already applied, and otherwise applies its own points once. The same holds for client
-// sessions.
+// splits during the write, both halves inherit its table. Each half can therefore detect whether
+// the part was already applied, and otherwise applies its own points once. The same holds for
+// client sessions.
 //
 // A shard retains a bounded number of outcomes per session, and one long-retried write would keep
 // acked_below from advancing. A session therefore issues at most kWindow sequences beyond

@@ -83,7 +83,7 @@ std::string ScoreName(uint32_t prefetch) {
   return prefetch == 0 ? "$score" : fmt::format("$score[{}]", prefetch);
 }
 
-struct FormulaScorer::Subject {
+struct FormulaScorer::ScoringInput {
   const Record& record;
   PayloadValue payload;
   const std::vector<const float*>& scores;
@@ -194,40 +194,40 @@ StatusOr<float> FormulaScorer::Score(const Record& record,
                   fmt::format("the formula for point {}", record.id.ToString()));
 }
 
-StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const Subject& subject) const {
+StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const ScoringInput& input) const {
   // Any term may search the defaults.
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + query_.defaults.size() * work::kStep));
   switch (term.op) {
     case Op::kConstant:
       return term.constant.value_or(0);
     case Op::kScore: {
-      if (const float* score = subject.scores[term.prefetch]; score != nullptr) return *score;
+      if (const float* score = input.scores[term.prefetch]; score != nullptr) return *score;
       double default_value = 0;
       const auto error = defaults_.at_key(ScoreName(term.prefetch)).get(default_value);
       return error == simdjson::SUCCESS ? default_value : 0;
     }
     case Op::kCondition: {
-      const FilterInput seen{&subject.record.id, subject.record.payload, {}};
+      const FilterInput filter_input{&input.record.id, input.record.payload, {}};
       VECTRON_ASSIGN_OR_RETURN(const bool matches,
-                               MatchesParsed(conditions_.at(&term), seen, subject.payload));
+                               MatchesParsed(conditions_.at(&term), filter_input, input.payload));
       return matches ? 1 : 0;
     }
     case Op::kField:
     case Op::kTimeField:
     case Op::kGeoDistance:
-      return EvaluateField(term, subject);
+      return EvaluateField(term, input);
     case Op::kSum:
     case Op::kProduct:
-      return EvaluateList(term, subject);
+      return EvaluateList(term, input);
     case Op::kQuotient:
     case Op::kPower:
-      return EvaluateQuotient(term, subject);
+      return EvaluateQuotient(term, input);
     case Op::kLinearDecay:
     case Op::kExponentialDecay:
     case Op::kGaussDecay:
-      return EvaluateDecay(term, subject);
+      return EvaluateDecay(term, input);
     default: {
-      VECTRON_ASSIGN_OR_RETURN(const double value, Evaluate(term.operands[0], subject));
+      VECTRON_ASSIGN_OR_RETURN(const double value, Evaluate(term.operands[0], input));
       const double result = Apply(term.op, value);
       if (std::isfinite(result)) return result;
       return InvalidArgument(
@@ -237,9 +237,9 @@ StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const Subject& 
 }
 
 StatusOr<PayloadValue> FormulaScorer::ValueAt(const PayloadPath& path,
-                                              const Subject& subject) const {
+                                              const ScoringInput& input) const {
   std::vector<PayloadValue> values;
-  CollectValues(subject.payload, path, &values);
+  CollectValues(input.payload, path, &values);
   FlattenArrays(&values);
   std::erase_if(values, [](PayloadValue value) { return value.is_null(); });
   if (values.size() == 1) return values.front();
@@ -253,8 +253,8 @@ StatusOr<PayloadValue> FormulaScorer::ValueAt(const PayloadPath& path,
 }
 
 StatusOr<double> FormulaScorer::EvaluateField(const Expression& term,
-                                              const Subject& subject) const {
-  VECTRON_ASSIGN_OR_RETURN(const PayloadValue value, ValueAt(term.path, subject));
+                                              const ScoringInput& input) const {
+  VECTRON_ASSIGN_OR_RETURN(const PayloadValue value, ValueAt(term.path, input));
   const char* expected = "number";
   if (term.op == Op::kField) {
     double number = 0;
@@ -275,11 +275,12 @@ StatusOr<double> FormulaScorer::EvaluateField(const Expression& term,
   return InvalidArgument(fmt::format("field '{}' is not a {}", term.path.ToString(), expected));
 }
 
-StatusOr<double> FormulaScorer::EvaluateList(const Expression& term, const Subject& subject) const {
+StatusOr<double> FormulaScorer::EvaluateList(const Expression& term,
+                                             const ScoringInput& input) const {
   const bool is_product = term.op == Op::kProduct;
   double result = is_product ? 1 : 0;
   for (const Expression& operand : term.operands) {
-    VECTRON_ASSIGN_OR_RETURN(const double value, Evaluate(operand, subject));
+    VECTRON_ASSIGN_OR_RETURN(const double value, Evaluate(operand, input));
     // Short-circuit without evaluating the remaining factors.
     if (is_product && value == 0) return 0;
     result = is_product ? result * value : result + value;
@@ -288,11 +289,11 @@ StatusOr<double> FormulaScorer::EvaluateList(const Expression& term, const Subje
 }
 
 StatusOr<double> FormulaScorer::EvaluateQuotient(const Expression& term,
-                                                 const Subject& subject) const {
-  VECTRON_ASSIGN_OR_RETURN(const double left, Evaluate(term.operands[0], subject));
+                                                 const ScoringInput& input) const {
+  VECTRON_ASSIGN_OR_RETURN(const double left, Evaluate(term.operands[0], input));
   const bool is_power = term.op == Op::kPower;
   if (!is_power && left == 0) return 0;
-  VECTRON_ASSIGN_OR_RETURN(const double right, Evaluate(term.operands[1], subject));
+  VECTRON_ASSIGN_OR_RETURN(const double right, Evaluate(term.operands[1], input));
   if (!is_power && right == 0 && term.constant.has_value()) return *term.constant;
   const double result = is_power ? std::pow(left, right) : left / right;
   if (std::isfinite(result)) return result;
@@ -301,10 +302,10 @@ StatusOr<double> FormulaScorer::EvaluateQuotient(const Expression& term,
 }
 
 StatusOr<double> FormulaScorer::EvaluateDecay(const Expression& term,
-                                              const Subject& subject) const {
-  VECTRON_ASSIGN_OR_RETURN(double distance, Evaluate(term.operands[0], subject));
+                                              const ScoringInput& input) const {
+  VECTRON_ASSIGN_OR_RETURN(double distance, Evaluate(term.operands[0], input));
   if (term.operands.size() == 2) {
-    VECTRON_ASSIGN_OR_RETURN(const double target, Evaluate(term.operands[1], subject));
+    VECTRON_ASSIGN_OR_RETURN(const double target, Evaluate(term.operands[1], input));
     distance -= target;
   }
   const double scaled = std::abs(distance) / term.scale;

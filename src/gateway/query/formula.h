@@ -35,20 +35,20 @@ class FormulaScorer {
   StatusOr<float> Score(const Record& record, const std::vector<const float*>& scores);
 
  private:
-  struct Subject;
+  struct ScoringInput;
 
   explicit FormulaScorer(const FormulaQuery& query) : query_(query) {}
 
   Status Check(const Expression& term, size_t depth, size_t prefetch_count);
   Status ReadDefaults();
 
-  StatusOr<double> Evaluate(const Expression& term, const Subject& subject) const;
-  StatusOr<double> EvaluateField(const Expression& term, const Subject& subject) const;
-  StatusOr<double> EvaluateList(const Expression& term, const Subject& subject) const;
-  StatusOr<double> EvaluateQuotient(const Expression& term, const Subject& subject) const;
-  StatusOr<double> EvaluateDecay(const Expression& term, const Subject& subject) const;
+  StatusOr<double> Evaluate(const Expression& term, const ScoringInput& input) const;
+  StatusOr<double> EvaluateField(const Expression& term, const ScoringInput& input) const;
+  StatusOr<double> EvaluateList(const Expression& term, const ScoringInput& input) const;
+  StatusOr<double> EvaluateQuotient(const Expression& term, const ScoringInput& input) const;
+  StatusOr<double> EvaluateDecay(const Expression& term, const ScoringInput& input) const;
   // Returns the single non-null value at `path`, or the default.
-  StatusOr<PayloadValue> ValueAt(const PayloadPath& path, const Subject& subject) const;
+  StatusOr<PayloadValue> ValueAt(const PayloadPath& path, const ScoringInput& input) const;
 
   const FormulaQuery& query_;
   size_t term_count_ = 0;

@@ -43,18 +43,18 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
     CollectValues(payload, options_.path, &found);
     if (found.empty()) continue;
     hits_.push_back(hit);
-    bool is_placed = false;
+    bool is_grouped = false;
     FlattenArrays(&found);
     size_t bytes = MemoryBytes(hit);
     for (const PayloadValue value : found) {
       VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup));
       const size_t group_count = groups_.size();
       if (!AddToGroup(value)) continue;
-      is_placed = true;
+      is_grouped = true;
       // A new group needs an entry in two containers and a list of hits.
       bytes += groups_.size() > group_count ? 3 * sizeof(Group) : sizeof(size_t);
     }
-    if (is_placed) {
+    if (is_grouped) {
       VECTRON_RETURN_IF_ERROR(memory_.Add(bytes));
     } else {
       hits_.pop_back();

@@ -125,7 +125,7 @@ TEST(FormulaTest, ReportsEvaluationErrors) {
       "has_vector is not supported in a formula");
 }
 
-TEST(MmrTest, PrefersHitsUnlikeThoseSelected) {
+TEST(MmrTest, PrefersDiverseHits) {
   const VectorConfig config{.dimension = 2, .metric = Metric::kCosine};
   const auto hit = [](uint64_t id, float score, std::vector<float> values) {
     ScoredRecord record = Hit(id, score);
@@ -135,9 +135,9 @@ TEST(MmrTest, PrefersHitsUnlikeThoseSelected) {
   // Point 2 is almost parallel to point 1, and point 3 is orthogonal to it.
   const std::vector<ScoredRecord> hits = {hit(1, 0.9F, {2, 0}), hit(2, 0.89F, {4, 0.1F}),
                                           hit(3, 0.5F, {0, 1})};
-  EXPECT_EQ(IdsOf(ChooseDiverse(hits, config, 0.5F, 2)), (Ids{1, 3}));
-  EXPECT_EQ(IdsOf(ChooseDiverse(hits, config, 0, 3)), (Ids{1, 2, 3}));
-  EXPECT_EQ(ChooseDiverse(hits, config, 0.5F, 2)[1].score, 0.5F);
+  EXPECT_EQ(IdsOf(RerankByMmr(hits, config, 0.5F, 2)), (Ids{1, 3}));
+  EXPECT_EQ(IdsOf(RerankByMmr(hits, config, 0, 3)), (Ids{1, 2, 3}));
+  EXPECT_EQ(RerankByMmr(hits, config, 0.5F, 2)[1].score, 0.5F);
 }
 
 TEST(ExampleVectorsTest, MultivectorSimilarityTakesTheBestMatchOfEachVector) {

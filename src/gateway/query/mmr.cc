@@ -49,8 +49,8 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
 
 }  // namespace
 
-std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> hits, const VectorConfig& config,
-                                        float diversity, size_t count) {
+std::vector<ScoredRecord> RerankByMmr(std::vector<ScoredRecord> hits, const VectorConfig& config,
+                                      float diversity, size_t count) {
   std::vector<Candidate> candidates = CandidatesOf(hits, config);
   std::vector<ScoredRecord> selected;
   // The nearest hit is always selected first.

@@ -16,7 +16,7 @@ namespace vectron::gateway {
 // Candidates must include the vector described by `config`, and they keep their original scores.
 // For distance metrics, the similarity is the negated distance, squared for L2. Performs up to
 // count * candidates.size() comparisons, and stops early if this thread's budget runs out.
-std::vector<ScoredRecord> ChooseDiverse(std::vector<ScoredRecord> candidates,
-                                        const VectorConfig& config, float diversity, size_t count);
+std::vector<ScoredRecord> RerankByMmr(std::vector<ScoredRecord> candidates,
+                                      const VectorConfig& config, float diversity, size_t count);
 
 }  // namespace vectron::gateway

@@ -9,8 +9,8 @@
 namespace vectron::gateway {
 
 // Runs query trees. A batch of plain searches goes directly to Gateway::Search, and any other batch
-// is run by a QueryExecutor. In this file, `gateway` must outlive the call, and `options` must have
-// a deadline.
+// is run by a QueryExecutor. For both functions, `gateway` must outlive the call, and `options`
+// must have a deadline.
 void RunQueries(Gateway* gateway, const Limits& limits, std::string collection,
                 std::vector<QueryTree> queries, Select select, RequestOptions options,
                 Callback<SearchReport> reply);

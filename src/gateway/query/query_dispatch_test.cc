@@ -50,7 +50,7 @@ QueryTree Nearest(std::vector<float> vector, uint32_t limit = 10) {
   return tree;
 }
 
-QueryTree Words(std::vector<uint32_t> indices, uint32_t limit = 10) {
+QueryTree NearestSparse(std::vector<uint32_t> indices, uint32_t limit = 10) {
   QueryTree tree;
   const std::vector<float> values(indices.size(), 1);
   tree.query = NearestQuery{.vector = QueryVector{values, std::move(indices)}};
@@ -59,7 +59,7 @@ QueryTree Words(std::vector<uint32_t> indices, uint32_t limit = 10) {
   return tree;
 }
 
-QueryTree Over(std::vector<QueryTree> prefetches, decltype(QueryTree::query) query) {
+QueryTree WithPrefetches(std::vector<QueryTree> prefetches, decltype(QueryTree::query) query) {
   QueryTree tree;
   tree.prefetches = std::move(prefetches);
   tree.query = std::move(query);
@@ -72,7 +72,7 @@ FilterRef TagFilter(std::string_view tag) {
 
 class QueryExecutionTest : public GatewayFixture {
  protected:
-  void Fill(uint32_t shard_count) {
+  void CreateWithPoints(uint32_t shard_count) {
     CollectionConfig config = Config(shard_count, Metric::kDot);
     config.vectors.push_back({.name = "l2", .dimension = 2, .metric = Metric::kL2});
     config.vectors.push_back({.name = "words",
@@ -109,17 +109,18 @@ class QueryExecutionTest : public GatewayFixture {
 std::vector<QueryTree> AllKinds() {
   std::vector<QueryTree> trees;
   const QueryTree dense = Nearest({1, 0.2F}, 20);
-  const QueryTree words = Words({2, 3, 5}, 20);
+  const QueryTree words = NearestSparse({2, 3, 5}, 20);
   trees.push_back(words);
-  trees.push_back(Over({dense, words}, FusionQuery{}));
-  trees.push_back(Over({dense, words}, FusionQuery{.kind = FusionQuery::Kind::kDbsf}));
-  trees.push_back(Over({Over({dense, words}, FusionQuery{}), Nearest({-1, 0})}, FusionQuery{}));
+  trees.push_back(WithPrefetches({dense, words}, FusionQuery{}));
+  trees.push_back(WithPrefetches({dense, words}, FusionQuery{.kind = FusionQuery::Kind::kDbsf}));
+  trees.push_back(WithPrefetches({WithPrefetches({dense, words}, FusionQuery{}), Nearest({-1, 0})},
+                                 FusionQuery{}));
   trees.back().filter = TagFilter("b");
-  trees.push_back(Over({words}, NearestQuery{.vector = QueryVector{{0, 1}}}));
+  trees.push_back(WithPrefetches({words}, NearestQuery{.vector = QueryVector{{0, 1}}}));
   const Expression score{.op = Expression::Op::kScore};
   const Expression field{.op = Expression::Op::kField, .path = *PayloadPath::Parse("n")};
-  trees.push_back(
-      Over({dense, words}, FormulaQuery{{.op = Expression::Op::kSum, .operands = {score, field}}}));
+  trees.push_back(WithPrefetches(
+      {dense, words}, FormulaQuery{{.op = Expression::Op::kSum, .operands = {score, field}}}));
   trees.push_back(Nearest({0.3F, 1}));
   trees.back().query = NearestQuery{QueryVector{{0.3F, 1}}, Mmr{0.6F, 30}};
   trees.push_back(Nearest({}));
@@ -127,12 +128,15 @@ std::vector<QueryTree> AllKinds() {
   using Strategy = RecommendQuery::Strategy;
   for (const Strategy strategy :
        {Strategy::kAverageVector, Strategy::kBestScore, Strategy::kSumScores}) {
-    trees.push_back(Over({}, RecommendQuery{{PointId(1), PointId(2)}, {PointId(3)}, strategy}));
+    trees.push_back(
+        WithPrefetches({}, RecommendQuery{{PointId(1), PointId(2)}, {PointId(3)}, strategy}));
   }
-  trees.push_back(Over({}, DiscoverQuery{PointId(4), {{PointId(5), PointId(6)}}}));
-  trees.push_back(Over({}, ContextQuery{{{PointId(5), PointId(6)}, {PointId(7), PointId(8)}}}));
-  trees.push_back(Over({}, FeedbackQuery{PointId(4), {{PointId(5), 0.9F}, {PointId(6), 0.1F}}}));
-  trees.push_back(Over({}, std::monostate()));
+  trees.push_back(WithPrefetches({}, DiscoverQuery{PointId(4), {{PointId(5), PointId(6)}}}));
+  trees.push_back(
+      WithPrefetches({}, ContextQuery{{{PointId(5), PointId(6)}, {PointId(7), PointId(8)}}}));
+  trees.push_back(
+      WithPrefetches({}, FeedbackQuery{PointId(4), {{PointId(5), 0.9F}, {PointId(6), 0.1F}}}));
+  trees.push_back(WithPrefetches({}, std::monostate()));
   trees.back().filter = TagFilter("c");
   trees.back().offset = 2;
   return trees;
@@ -141,7 +145,7 @@ std::vector<QueryTree> AllKinds() {
 TEST_F(QueryExecutionTest, ResultsDoNotDependOnShardCount) {
   std::vector<std::string> summaries;
   for (const uint32_t shard_count : {1, 4, 16}) {
-    Fill(shard_count);
+    CreateWithPoints(shard_count);
     const auto report = Query(AllKinds(), {.payload = true});
     ASSERT_TRUE(report.ok()) << report.status();
     std::string summary;
@@ -164,26 +168,27 @@ TEST_F(QueryExecutionTest, ResultsDoNotDependOnShardCount) {
 }
 
 TEST_F(QueryExecutionTest, PlainSearchTakesOneShardCall) {
-  Fill(1);
+  CreateWithPoints(1);
   const size_t before = cluster_.Reads().size();
   QueryTree tree = Nearest({1, 0}, 2);
   tree.offset = 1;
   EXPECT_EQ(HitsOf(tree, {.payload = true}).size(), 2u);
   EXPECT_EQ(cluster_.Reads().size(), before + 1);
   // Two prefetches also take one call, plus one to fetch the records.
-  HitsOf(Over({tree, Nearest({0, 1})}, FusionQuery{}), {.payload = true});
+  HitsOf(WithPrefetches({tree, Nearest({0, 1})}, FusionQuery{}), {.payload = true});
   EXPECT_EQ(cluster_.Reads().size(), before + 3);
 }
 
 TEST_F(QueryExecutionTest, ExcludesReferencedPoints) {
-  Fill(4);
-  QueryTree tree = Over({}, NearestQuery{PointId(7)});
+  CreateWithPoints(4);
+  QueryTree tree = WithPrefetches({}, NearestQuery{PointId(7)});
   tree.limit = kPointCount;
   std::vector<uint64_t> ids = IdsOf(tree);
   EXPECT_EQ(ids.size(), kPointCount - 1);
   EXPECT_THAT(ids, Not(Contains(7)));
   // This also holds for ids in a prefetch, but not for ids from another collection.
-  tree = Over({Over({}, NearestQuery{PointId(7)})}, std::get<NearestQuery>(Nearest({1, 0}).query));
+  tree = WithPrefetches({WithPrefetches({}, NearestQuery{PointId(7)})},
+                        std::get<NearestQuery>(Nearest({1, 0}).query));
   EXPECT_THAT(IdsOf(tree), Not(Contains(7)));
   CollectionConfig other = Config(1, Metric::kDot);
   other.name = "other";
@@ -191,7 +196,7 @@ TEST_F(QueryExecutionTest, ExcludesReferencedPoints) {
   ASSERT_TRUE(Await<WriteReport>([&](auto done) {
                 gateway_->Write("other", UpsertPoints{{MakePoint(7, {0, 1})}}, {}, std::move(done));
               }).ok());
-  tree = Over({}, NearestQuery{PointId(7)});
+  tree = WithPrefetches({}, NearestQuery{PointId(7)});
   tree.lookup_from = LookupLocation{"other", ""};
   tree.limit = kPointCount;
   ids = IdsOf(tree);
@@ -200,24 +205,24 @@ TEST_F(QueryExecutionTest, ExcludesReferencedPoints) {
 }
 
 TEST_F(QueryExecutionTest, OmitsPointsThatStopMatchingFilter) {
-  Fill(1);
+  CreateWithPoints(1);
   const FilterRef tenant = JsonFilter(R"({"must":[{"key":"tenant","match":{"value":"a"}}]})");
   QueryTree prefetch = Nearest({1, 0}, 5);
   prefetch.filter = tenant;
-  const std::vector<uint64_t> before = IdsOf(Over({prefetch}, FusionQuery{}));
+  const std::vector<uint64_t> before = IdsOf(WithPrefetches({prefetch}, FusionQuery{}));
   // Move the point to another tenant after the prefetch has found it.
   cluster_.AfterRead(cluster_.Info(kName).shards[0].id, [&] {
     const PointId moved(before.front());
     ASSERT_TRUE(Write(vectron::OverwritePayload{{moved}, R"({"tenant":"b"})"}).ok());
   });
-  const auto hits = HitsOf(Over({prefetch}, FusionQuery{}), {.payload = true});
+  const auto hits = HitsOf(WithPrefetches({prefetch}, FusionQuery{}), {.payload = true});
   EXPECT_EQ(hits.size(), 5u);
   for (const ScoredRecord& hit : hits) EXPECT_THAT(hit.record.payload, HasSubstr(R"("a")"));
 }
 
 TEST_F(QueryExecutionTest, AppliesThresholdAndOffsetToOuterQuery) {
-  Fill(4);
-  QueryTree fused = Over({Nearest({1, 0}, 10), Nearest({0.9F, 0.1F}, 10)}, FusionQuery{});
+  CreateWithPoints(4);
+  QueryTree fused = WithPrefetches({Nearest({1, 0}, 10), Nearest({0.9F, 0.1F}, 10)}, FusionQuery{});
   const auto all = HitsOf(fused);
   fused.offset = 3;
   fused.limit = 2;
@@ -233,17 +238,18 @@ TEST_F(QueryExecutionTest, AppliesThresholdAndOffsetToOuterQuery) {
 }
 
 TEST_F(QueryExecutionTest, ErrorsIdentifyTheSubquery) {
-  Fill(1);
-  EXPECT_EQ(ErrorOf(Over({Nearest({1, 0}), Nearest({1, 2, 3})}, FusionQuery{})),
+  CreateWithPoints(1);
+  EXPECT_EQ(ErrorOf(WithPrefetches({Nearest({1, 0}), Nearest({1, 2, 3})}, FusionQuery{})),
             "prefetch[1]: vector: dimension 3, expected 2");
-  EXPECT_EQ(ErrorOf(Over({}, FusionQuery{})),
+  EXPECT_EQ(ErrorOf(WithPrefetches({}, FusionQuery{})),
             "a fusion or formula query needs at least one prefetch");
-  EXPECT_EQ(ErrorOf(Over({Over({Nearest({1, 0})}, std::monostate())}, FusionQuery{})),
-            "prefetch[0]: Bad request: A query is needed to merge the prefetches. Can't have "
-            "prefetches without defining a query.");
-  EXPECT_EQ(ErrorOf(Over({}, NearestQuery{PointId(99)})), "there is no point 99");
+  EXPECT_EQ(
+      ErrorOf(WithPrefetches({WithPrefetches({Nearest({1, 0})}, std::monostate())}, FusionQuery{})),
+      "prefetch[0]: Bad request: A query is needed to merge the prefetches. Can't have "
+      "prefetches without defining a query.");
+  EXPECT_EQ(ErrorOf(WithPrefetches({}, NearestQuery{PointId(99)})), "there is no point 99");
   QueryTree deep = Nearest({1, 0});
-  for (size_t i = 0; i < kQueryDepthMax; ++i) deep = Over({deep}, FusionQuery{});
+  for (size_t i = 0; i < kQueryDepthMax; ++i) deep = WithPrefetches({deep}, FusionQuery{});
   EXPECT_THAT(ErrorOf(deep), HasSubstr("nested more than 15 deep"));
   QueryTree weighted = Nearest({1, 0});
   weighted.idf_corpus = TagFilter("a");
@@ -251,9 +257,9 @@ TEST_F(QueryExecutionTest, ErrorsIdentifyTheSubquery) {
 }
 
 TEST_F(QueryExecutionTest, LimitAndOffsetMayHaveAnyValue) {
-  Fill(3);
-  for (QueryTree tree :
-       {Nearest({1, 0}), QueryTree(), Over({Nearest({1, 0}, UINT32_MAX)}, FusionQuery{})}) {
+  CreateWithPoints(3);
+  for (QueryTree tree : {Nearest({1, 0}), QueryTree(),
+                         WithPrefetches({Nearest({1, 0}, UINT32_MAX)}, FusionQuery{})}) {
     tree.limit = UINT32_MAX;
     tree.offset = 10;
     EXPECT_EQ(HitsOf(tree).size(), kPointCount - 10);
@@ -262,7 +268,7 @@ TEST_F(QueryExecutionTest, LimitAndOffsetMayHaveAnyValue) {
 
 // Each value forms a group, so a point with many values is in many groups.
 TEST_F(QueryExecutionTest, PointInManyGroupsIsStoredOnce) {
-  Fill(1);
+  CreateWithPoints(1);
   constexpr int kValues = 100'000;
   std::string payload = "{\"many\":[0,0";
   for (int i = 1; i < kValues; ++i) payload += fmt::format(",{}", i);
@@ -301,7 +307,7 @@ TEST(QueryPlanTest, MultivectorRecommendationConcatenatesExamples) {
 
 // Two concatenated vectors of dimension 1 must not be mistaken for one of dimension 2.
 TEST_F(QueryExecutionTest, RejectsMultivectorQueryForDenseVector) {
-  Fill(1);
+  CreateWithPoints(1);
   QueryTree tree = Nearest({});
   tree.query = NearestQuery{VectorList{{1, 0}, 2}};
   EXPECT_THAT(ErrorOf(tree), HasSubstr("the query has 2 vectors, but '' is not a multivector"));
@@ -309,7 +315,7 @@ TEST_F(QueryExecutionTest, RejectsMultivectorQueryForDenseVector) {
 
 TEST_F(QueryExecutionTest, FillsAllGroupsWhenOneGroupDominates) {
   for (const uint32_t shard_count : {1, 4}) {
-    Fill(shard_count);
+    CreateWithPoints(shard_count);
     // 50 points of one group rank ahead of all other points.
     UpsertPoints near;
     for (uint64_t id = 100; id < 150; ++id) {

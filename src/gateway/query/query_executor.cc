@@ -54,7 +54,8 @@ std::vector<PointId> IdsOf(const std::vector<QueryNode*>& nodes) {
 }
 
 // Returns the disjunction of the prefetches' filters. Every hit of `node` came from one of them.
-// It only repeats their check, for points that changed since, so it is left out if it is too deep.
+// The filter only rechecks points that changed after the prefetch, so it is omitted if it is nested
+// too deeply.
 FilterRef PrefetchFilter(const QueryNode& node) {
   std::vector<FilterRef> filters;
   for (const QueryNode* prefetch : node.prefetches) {
@@ -65,9 +66,9 @@ FilterRef PrefetchFilter(const QueryNode& node) {
 }
 
 // Adds the text analysis options to a formula's conditions, as searches do for their filters.
-void AddAnalysis(const PayloadSchema& schema, Expression* formula) {
+void AddTextIndexOptions(const PayloadSchema& schema, Expression* formula) {
   AddIndexOptions(schema, &formula->condition);
-  for (Expression& operand : formula->operands) AddAnalysis(schema, &operand);
+  for (Expression& operand : formula->operands) AddTextIndexOptions(schema, &operand);
 }
 
 // Returns the number of hits that the query needs from the shards.
@@ -120,20 +121,20 @@ void QueryExecutor::Start(std::vector<std::unique_ptr<QueryNode>> nodes) {
 
 void QueryExecutor::PlanSearches() {
   for (const auto& node : nodes_) {
-    const Status status = RunWithBudget(budget(), [&] { return PlanOne(node.get()); });
+    const Status status = RunWithBudget(budget(), [&] { return PlanNode(node.get()); });
     if (!status.ok()) return Fail(AnnotateWithQueryPath(status, *node, trees_.size()));
   }
   idf_calls_.empty() ? RunStage() : ComputeIdfWeights();
 }
 
-Status QueryExecutor::PlanOne(QueryNode* node) {
+Status QueryExecutor::PlanNode(QueryNode* node) {
   const QueryTree& tree = *node->tree;
   if (std::holds_alternative<FusionQuery>(tree.query) && !tree.vector_name.empty()) {
     return InvalidArgument(
         "Bad request: Fusion queries cannot be combined with the 'using' field.");
   }
   if (auto* formula = std::get_if<FormulaQuery>(&node->tree->query)) {
-    AddAnalysis(payload_schema_, &formula->formula);
+    AddTextIndexOptions(payload_schema_, &formula->formula);
     node->formula_inputs = InputsOf(formula->formula);
   }
   if (!ComparesVectors(tree)) return OkStatus();
@@ -184,9 +185,9 @@ void QueryExecutor::ComputeIdfWeights() {
     call.indices.erase(std::unique(call.indices.begin(), call.indices.end()), call.indices.end());
     gateway_->Aggregate(collection_,
                         {SparseIndexAggregation{call.vector_name, call.indices}, call.corpus},
-                        options_, calls->Into(&call.report));
+                        options_, calls->AddCall(&call.report));
   }
-  calls->Wait();
+  calls->DoneAdding();
 }
 
 void QueryExecutor::RunStage() {
@@ -350,20 +351,20 @@ void QueryExecutor::SendStage() {
   });
   for (SearchCall& call : searches_) {
     const QueryNode* only = call.nodes.size() == 1 ? call.nodes.front() : nullptr;
-    gateway_->Search(collection_, std::move(call.queries), call.select, options_,
-                     calls->Into(&call.report, [only, count = trees_.size()](const Status& status) {
-                       return only == nullptr ? status
-                                              : AnnotateWithQueryPath(status, *only, count);
-                     }));
-  }
-  for (ScrollCall& call : scrolls_) {
-    gateway_->Scroll(
-        collection_, call.query, call.select, options_,
-        calls->Into(&call.report, [node = call.node, count = trees_.size()](const Status& status) {
-          return AnnotateWithQueryPath(status, *node, count);
+    gateway_->Search(
+        collection_, std::move(call.queries), call.select, options_,
+        calls->AddCall(&call.report, [only, count = trees_.size()](const Status& status) {
+          return only == nullptr ? status : AnnotateWithQueryPath(status, *only, count);
         }));
   }
-  calls->Wait();
+  for (ScrollCall& call : scrolls_) {
+    gateway_->Scroll(collection_, call.query, call.select, options_,
+                     calls->AddCall(&call.report, [node = call.node,
+                                                   count = trees_.size()](const Status& status) {
+                       return AnnotateWithQueryPath(status, *node, count);
+                     }));
+  }
+  calls->DoneAdding();
 }
 
 Status QueryExecutor::ProcessStage() {
@@ -429,7 +430,7 @@ Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hi
       if (hits.size() > CandidateCount(tree)) hits.resize(CandidateCount(tree));
       MemoryCharge memory;  // The candidates and a copy of their vectors.
       VECTRON_RETURN_IF_ERROR(memory.Add(2 * MemoryBytes(hits)));
-      hits = ChooseDiverse(std::move(hits), **config, nearest->mmr->diversity, HitCountOf(tree));
+      hits = RerankByMmr(std::move(hits), **config, nearest->mmr->diversity, HitCountOf(tree));
     }
   }
   hits.erase(hits.begin(), hits.begin() + std::min<ptrdiff_t>(tree.offset, std::ssize(hits)));
@@ -461,14 +462,14 @@ void QueryExecutor::FetchRecords(size_t first) {
     std::vector<PointId> ids = IdsOf({call.root});
     const FilterRef filter = FilterOf(*call.root);
     if (filter.empty()) {
-      gateway_->Get(collection_, std::move(ids), select_, options_, calls->Into(&call.report));
+      gateway_->Get(collection_, std::move(ids), select_, options_, calls->AddCall(&call.report));
       continue;
     }
     const ScrollQuery query{.limit = static_cast<uint32_t>(ids.size()),
                             .filter = AllOf({WithIds(ids), filter})};
-    gateway_->Scroll(collection_, query, select_, options_, calls->Into(&call.report));
+    gateway_->Scroll(collection_, query, select_, options_, calls->AddCall(&call.report));
   }
-  calls->Wait();
+  calls->DoneAdding();
 }
 
 // Returns false if a point was deleted or no longer matches the filter.

@@ -61,7 +61,7 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   Budget* budget() const { return options_.budget.get(); }
 
   void PlanSearches();
-  Status PlanOne(QueryNode* node);
+  Status PlanNode(QueryNode* node);
   void ComputeIdfWeights();
   IdfCall& IdfCallFor(const QueryNode& node);
 

@@ -74,7 +74,7 @@ Status CheckMmr(const QueryTree& tree) {
   return OkStatus();
 }
 
-Status CheckOne(const QueryTree& tree) {
+Status CheckQueryNode(const QueryTree& tree) {
   VECTRON_RETURN_IF_ERROR(CheckCombination(tree));
   VECTRON_RETURN_IF_ERROR(CheckFusion(tree));
   VECTRON_RETURN_IF_ERROR(CheckMmr(tree));
@@ -93,7 +93,7 @@ class Planner {
     auto owned = std::make_unique<QueryNode>();
     QueryNode* const node = owned.get();
     *node = {.tree = tree, .parent = parent, .position = position};
-    Status status = CheckOne(*tree);
+    Status status = CheckQueryNode(*tree);
     if (depth > kQueryDepthMax || ++node_count_ > kQueryNodesMax) {
       status = MakeError(
           Reason::kLimitExceeded,
@@ -129,7 +129,7 @@ std::vector<QueryVector> VectorsOf(const std::vector<VectorInput>& inputs) {
 }
 
 // Normalizes `vector` if the metric is cosine.
-QueryVector DirectionOf(const VectorConfig& config, QueryVector vector) {
+QueryVector NormalizeIfCosine(const VectorConfig& config, QueryVector vector) {
   if (config.metric == Metric::kCosine) Normalize(vector.values);
   return vector;
 }
@@ -173,10 +173,10 @@ Status PlanRecommend(const VectorConfig& config, const RecommendQuery& query, Se
       (query.negatives.empty() ? 1.0F : 2.0F) / static_cast<float>(query.positives.size());
   WeightedVectors terms;
   for (const VectorInput& input : query.positives) {
-    terms.emplace_back(DirectionOf(config, VectorOf(input)), positive_weight);
+    terms.emplace_back(NormalizeIfCosine(config, VectorOf(input)), positive_weight);
   }
   for (const VectorInput& input : query.negatives) {
-    terms.emplace_back(DirectionOf(config, VectorOf(input)),
+    terms.emplace_back(NormalizeIfCosine(config, VectorOf(input)),
                        -1.0F / static_cast<float>(query.negatives.size()));
   }
   VECTRON_ASSIGN_OR_RETURN(QueryVector sum, Sum(terms));
@@ -226,7 +226,7 @@ Status PlanFeedback(const VectorConfig& config, const FeedbackQuery& query, Quer
   }
   // The inner product is linear, so one search for the weighted sum of the vectors is enough.
   // Cosine search normalizes that sum, so score_factor restores its length.
-  for (auto& term : terms) term.first = DirectionOf(config, std::move(term.first));
+  for (auto& term : terms) term.first = NormalizeIfCosine(config, std::move(term.first));
   VECTRON_ASSIGN_OR_RETURN(QueryVector sum, Sum(terms));
   if (config.metric == Metric::kCosine) {
     double squares = 0;

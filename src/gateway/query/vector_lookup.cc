@@ -39,13 +39,13 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
       const bool is_searched = name == collection_;
       gateway_->FindCollection(
           name, options_,
-          calls->Into(&source.info, [name = name, is_searched](const Status& status) {
+          calls->AddCall(&source.info, [name = name, is_searched](const Status& status) {
             if (is_searched || ReasonOf(status) != Reason::kCollectionNotFound) return status;
             return MakeError(Reason::kCollectionNotFound,
                              fmt::format("Not found: Collection {} not found", name));
           }));
     }
-    calls->Wait();
+    calls->DoneAdding();
   }
 
  private:
@@ -93,9 +93,9 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
       names.erase(std::unique(names.begin(), names.end()), names.end());
       const Select select{.vectors = !names.empty(), .vector_names = names};
       gateway_->Get(name, DeduplicateIds(std::move(source.ids)), select, options_,
-                    calls->Into(&source.found));
+                    calls->AddCall(&source.found));
     }
-    calls->Wait();
+    calls->DoneAdding();
   }
 
   Status SubstituteVectors() {

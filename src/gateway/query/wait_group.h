@@ -12,12 +12,12 @@
 
 namespace vectron::gateway {
 
-// Tracks a set of concurrent asynchronous calls. Once all have completed, `then` is called with the
-// first error, or OK:
+// Tracks a set of concurrent asynchronous calls. Once all have completed, `on_done` is called with
+// the first error, or OK:
 //
-//   auto calls = WaitGroup::Begin(then);
-//   gateway->Get(..., calls->Into(&report));
-//   calls->Wait();
+//   auto calls = WaitGroup::Begin(on_done);
+//   gateway->Get(..., calls->AddCall(&report));
+//   calls->DoneAdding();
 //
 // One thread must start all calls. Their callbacks may run on any thread.
 class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
@@ -29,28 +29,28 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
   }
 
   // Adds a call and returns its callback, which stores the result in `slot`. `slot` must remain
-  // valid until `then` is called.
+  // valid until `on_done` is called.
   template <typename T>
-  Callback<T> Into(T* slot) {
-    return Into(slot, [](const Status& status) { return status; });
+  Callback<T> AddCall(T* slot) {
+    return AddCall(slot, [](const Status& status) { return status; });
   }
-  // Like the above, but passes the call's error through `describe` before recording it.
+  // Like the above, but passes the call's error through `map_error` before recording it.
   template <typename T, typename Describe>
-  Callback<T> Into(T* slot, Describe describe) {
+  Callback<T> AddCall(T* slot, Describe map_error) {
     pending_.fetch_add(1, std::memory_order_relaxed);
     return [self = shared_from_this(), slot,
-            describe = std::move(describe)](StatusOr<T> result) mutable {
+            map_error = std::move(map_error)](StatusOr<T> result) mutable {
       if (result.ok()) {
         *slot = *std::move(result);
       } else {
-        self->Fail(describe(result.status()));
+        self->Fail(map_error(result.status()));
       }
-      self->Finished();
+      self->Decrement();
     };
   }
 
   // Declares that all calls have been added. Does not block.
-  void Wait() { Finished(); }
+  void DoneAdding() { Decrement(); }
 
  private:
   explicit WaitGroup(DoneCallback on_done) : on_done_(std::move(on_done)) {}
@@ -59,7 +59,7 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
     MutexLock lock(mutex_);
     if (status_.ok()) status_ = std::move(status);
   }
-  void Finished() {
+  void Decrement() {
     if (pending_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
     Status status;
     {
@@ -69,7 +69,7 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
     std::exchange(on_done_, nullptr)(std::move(status));
   }
 
-  std::atomic<size_t> pending_{1};  // Starts at 1 for the pending call to Wait.
+  std::atomic<size_t> pending_{1};  // Starts at 1 for the pending call to DoneAdding.
   DoneCallback on_done_;
   Mutex mutex_;
   Status status_ ABSL_GUARDED_BY(mutex_);

@@ -22,7 +22,7 @@ inline const NamedVector* FindVector(const Point& point, std::string_view name) 
   return nullptr;
 }
 
-inline bool Passes(const FilterRef& filter, const Point& point) {
+inline bool PassesFilter(const FilterRef& filter, const Point& point) {
   if (filter.empty()) return true;
   FilterInput filter_input{&point.id, point.payload, {}};
   for (const NamedVector& vector : point.vectors) filter_input.vector_names.push_back(vector.name);

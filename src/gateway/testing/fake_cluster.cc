@@ -73,7 +73,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
           auto it = request.query.from.has_value() ? state.points.lower_bound(*request.query.from)
                                                    : state.points.begin();
           for (; it != state.points.end(); ++it) {
-            if (!Passes(request.query.filter, it->second.first)) continue;
+            if (!PassesFilter(request.query.filter, it->second.first)) continue;
             if (response->page.records.size() == request.query.limit) {
               response->page.next = it->first;
               break;
@@ -217,7 +217,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     std::vector<ScoredRecord> hits;
     for (const auto& [id, stored] : state.points) {
       const NamedVector* vector = FindVector(stored.first, query.vector_name);
-      if (vector == nullptr || !Passes(query.filter, stored.first)) continue;
+      if (vector == nullptr || !PassesFilter(query.filter, stored.first)) continue;
       const QueryVector target{query.vector, query.indices};
       float score = 0;
       if (query.examples.has_value()) {
@@ -249,7 +249,7 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     for (const uint32_t index : spec->indices) result.counts.emplace_back(int64_t{index}, 0);
     for (const auto& [id, stored] : state.points) {
       const NamedVector* vector = FindVector(stored.first, spec->vector_name);
-      if (vector == nullptr || !Passes(query.filter, stored.first)) continue;
+      if (vector == nullptr || !PassesFilter(query.filter, stored.first)) continue;
       ++result.point_count;
       const auto& indices = vector->indices;
       for (size_t i = 0; i < spec->indices.size(); ++i) {
@@ -301,7 +301,7 @@ GatewayOptions FakeCluster::OptionsFor(const Clock& clock) {
           .seed = 7};
 }
 
-std::unique_ptr<Gateway> FakeCluster::MakeGatewayOver(const Clock& clock) {
+std::unique_ptr<Gateway> FakeCluster::NewGateway(const Clock& clock) {
   return MakeGateway(OptionsFor(clock));
 }
 
@@ -324,7 +324,7 @@ void FakeCluster::FreezeOtherReplicas(ShardId id, NodeId node) {
   MutexLock lock(mutex_);
   Shard& shard = shards_.at(id);
   for (const cluster::ShardReplica& replica : shard.info.replicas) {
-    if (replica.node != node) shard.held[replica.node] = shard.state;
+    if (replica.node != node) shard.frozen[replica.node] = shard.state;
   }
 }
 
@@ -525,7 +525,7 @@ void FakeCluster::EditMap(const std::function<void(cluster::ClusterMap&)>& edit)
   Publish(std::move(map));
 }
 
-void FakeCluster::FailMaps(Status error) {
+void FakeCluster::FailGetMap(Status error) {
   MutexLock lock(mutex_);
   map_error_ = std::move(error);
 }
@@ -645,13 +645,13 @@ FakeCluster::Shard* FakeCluster::Find(NodeId node, const cluster::ShardRoute& ro
 const FakeCluster::State& FakeCluster::ReplicaStateFor(NodeId node,
                                                        const cluster::ReadOptions& read,
                                                        Shard* shard) {
-  const auto held = shard->held.find(node);
-  if (held == shard->held.end()) return shard->state;
+  const auto frozen = shard->frozen.find(node);
+  if (frozen == shard->frozen.end()) return shard->state;
   const bool is_satisfied = read.consistency == Consistency::kSession
-                                ? LogIndex(held->second.index) >= read.min_index
+                                ? LogIndex(frozen->second.index) >= read.min_index
                                 : read.consistency == Consistency::kEventual;
-  if (is_satisfied) return held->second;
-  shard->held.erase(held);
+  if (is_satisfied) return frozen->second;
+  shard->frozen.erase(frozen);
   return shard->state;
 }
 

@@ -25,7 +25,7 @@ class FakeCluster final : public cluster::PlacementApi {
   ~FakeCluster() override;
 
   // Creates a gateway connected to this cluster.
-  std::unique_ptr<Gateway> MakeGatewayOver(const Clock& clock);
+  std::unique_ptr<Gateway> NewGateway(const Clock& clock);
   GatewayOptions OptionsFor(const Clock& clock);
 
   // An error to return for upcoming requests to a shard.
@@ -49,7 +49,7 @@ class FakeCluster final : public cluster::PlacementApi {
   void HoldWatchers();
   void ReleaseWatchers();
   // Makes GetMap fail with `error`. Pass OK to restore it.
-  void FailMaps(Status error);
+  void FailGetMap(Status error);
   // Makes GetMap and WatchMap fail from now on. Gateways still get maps from their peers.
   void StopPlacement();
   // Queues writes without processing them until released.
@@ -100,7 +100,7 @@ class FakeCluster final : public cluster::PlacementApi {
     cluster::ShardInfo info;
     CollectionConfig config;
     State state;
-    std::map<NodeId, State> held;  // The state of each frozen replica.
+    std::map<NodeId, State> frozen;  // The state of each frozen replica.
     std::map<std::pair<uint64_t, uint64_t>, StatusOr<WriteResult>> applied;
     std::deque<Fault> faults;
     std::function<void(NodeId)> before_read;

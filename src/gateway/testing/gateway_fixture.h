@@ -22,7 +22,7 @@ inline Point MakePoint(uint64_t id, std::vector<float> values) {
 }
 
 // Returns `count` two-dimensional points at (id, 1), with ids starting at `first`.
-inline UpsertPoints Line(uint64_t first, uint64_t count) {
+inline UpsertPoints PointsOnLine(uint64_t first, uint64_t count) {
   UpsertPoints op;
   for (uint64_t id = first; id < first + count; ++id) {
     op.points.push_back(MakePoint(id, {static_cast<float>(id), 1}));
@@ -42,7 +42,7 @@ class GatewayFixture : public ::testing::Test {
  protected:
   static constexpr const char* kName = "c";
 
-  void SetUp() override { gateway_ = cluster_.MakeGatewayOver(SystemClock()); }
+  void SetUp() override { gateway_ = cluster_.NewGateway(SystemClock()); }
 
   static CollectionConfig Config(uint32_t shard_count, Metric metric = Metric::kL2) {
     return {.name = kName,
@@ -89,7 +89,7 @@ class GatewayFixture : public ::testing::Test {
     return count.ok() ? count->count : 0;
   }
 
-  RequestOptions Within(std::chrono::milliseconds time) {
+  RequestOptions WithTimeout(std::chrono::milliseconds time) {
     return {.deadline = SystemClock().Now() + time};
   }
 

@@ -90,7 +90,7 @@ Status ReadStrictMode(JsonReader* json, std::string* text) {
   VECTRON_RETURN_IF_ERROR(ReadMetadata(json, &mode_json));
   if (mode_json.empty()) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const gateway::StrictMode mode, gateway::ParseStrictMode(mode_json));
-  *text = gateway::WriteStrictMode(mode);
+  *text = gateway::SerializeStrictMode(mode);
   return OkStatus();
 }
 

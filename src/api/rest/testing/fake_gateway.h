@@ -56,7 +56,7 @@ class FakeGateway final : public gateway::Gateway {
   void ListApiKeys(Deadline, Callback<std::vector<ApiKey>> done) override {
     done(std::vector<ApiKey>());
   }
-  StatusOr<cluster::ClusterMapPtr> KeyMap() const override {
+  StatusOr<cluster::ClusterMapPtr> MapForAuth() const override {
     return std::make_shared<const cluster::ClusterMap>();
   }
   // Not used by the REST API.
