@@ -85,12 +85,12 @@ StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const Clus
   const std::string& name = change.from.config.name;
   const auto found = view.catalog().collections.find(name);
   if (found == view.catalog().collections.end()) return CollectionNotFound(name);
-  const cluster::CollectionSettings present{found->second.config, found->second.attributes};
-  if (present == change.to) {
+  const cluster::CollectionSettings current{found->second.config, found->second.attributes};
+  if (current == change.to) {
     // A retry. It changes nothing, but must wait for the fence like the first attempt.
-    return AdminPlan{ChangeSettings{present, present}, {}};
+    return AdminPlan{ChangeSettings{current, current}, {}};
   }
-  if (present == change.from) return AdminPlan{change, {}};
+  if (current == change.from) return AdminPlan{change, {}};
   return MakeError(
       Reason::kStaleEpoch,
       fmt::format("the settings of collection '{}' were changed by another request", name));
@@ -143,7 +143,7 @@ StatusOr<AdminPlan> PlanChange(const cluster::MoveReplica& change, const Cluster
   const Replica* source = ReplicaOn(*group, change.from);
   const Replica* target = ReplicaOn(*group, change.to);
   const bool is_source_removed = source == nullptr || source->is_leaving();
-  // a retry; already applied
+  // This is a retry of a move that was already applied.
   if (is_source_removed && target != nullptr && !target->is_leaving()) return AdminPlan{};
   if (is_source_removed) {
     return InvalidArgument(
@@ -218,7 +218,7 @@ const Replica* FindSurvivor(const Group& group) {
 
 // Checks that the group has lost its quorum, as far as heartbeats show.
 Status CheckQuorumLost(const Group& group, const ClusterView& view) {
-  std::string present;
+  std::string live_nodes;
   size_t live = 0;
   for (const Replica& replica : group.replicas) {
     const ClusterView::Node& node = view.nodes()[replica.node];
@@ -230,14 +230,14 @@ Status CheckQuorumLost(const Group& group, const ClusterView& view) {
                       replica.info.node.value()));
     }
     live += replica.live ? 1 : 0;
-    if (replica.live) present += fmt::format(" {}", replica.info.node.value());
+    if (replica.live) live_nodes += fmt::format(" {}", replica.info.node.value());
   }
-  const bool may_elect = 2 * group.live_voter_count() > group.voter_count() &&
-                         2 * live > group.replicas.size() && group.has_quorum_after_change();
-  if (!group.leader.has_value() && !may_elect) return OkStatus();
+  const bool can_elect_leader = 2 * group.live_voter_count() > group.voter_count() &&
+                                2 * live > group.replicas.size() && group.has_quorum_after_change();
+  if (!group.leader.has_value() && !can_elect_leader) return OkStatus();
   return InvalidArgument(fmt::format(
       "{} has {}: there is nothing to recover", NameOf(group),
-      group.leader.has_value() ? "a leader" : "a quorum of live replicas, on nodes" + present));
+      group.leader.has_value() ? "a leader" : "a quorum of live replicas, on nodes" + live_nodes));
 }
 
 std::string DescribeLoss(const Group& group, const Replica& survivor) {
@@ -273,8 +273,8 @@ StatusOr<AdminPlan> PlanChange(const cluster::RecoverShard& change, const Cluste
 StatusOr<AdminPlan> PlanChange(const cluster::AddPlacementMember& change, const ClusterView& view) {
   VECTRON_ASSIGN_OR_RETURN(const Node* node, FindNode(view, change.node));
   const Group& group = view.groups().front();
-  const Replica* present = ReplicaOn(group, change.node);
-  if (present != nullptr && !present->is_leaving()) return AdminPlan{};
+  const Replica* current = ReplicaOn(group, change.node);
+  if (current != nullptr && !current->is_leaving()) return AdminPlan{};
   VECTRON_RETURN_IF_ERROR(CheckCanHost(group, *node));
   VECTRON_RETURN_IF_ERROR(CheckStable(group));
   const auto size = static_cast<uint32_t>(group.replicas.size() + 1);

@@ -10,13 +10,13 @@ namespace {
 
 using std::chrono::seconds;
 using testing::Config;
-using testing::PureCluster;
+using testing::SimulatedCluster;
 
 // Node 1 runs only placement, and nodes 2 to 5 are workers. Collection `a` has one shard with
 // replicas on nodes 2, 3 and 4; `b` has one replica, on node 5.
 class AdminCommandsTest : public ::testing::Test {
  protected:
-  AdminCommandsTest() : cluster_(PureCluster::Options{}) {
+  AdminCommandsTest() : cluster_(SimulatedCluster::Options{}) {
     RegisterNode first = testing::Registration(1);
     first.info.roles.worker = false;
     cluster_.Apply(first);
@@ -40,12 +40,12 @@ class AdminCommandsTest : public ::testing::Test {
     EXPECT_EQ(cluster_.catalog(), before);
     return std::string(status.message());
   }
-  void Do(const cluster::ClusterChange& change) {
+  void RunOk(const cluster::ClusterChange& change) {
     const Status status = cluster_.RunAdminCommand(change);
     EXPECT_TRUE(status.ok()) << status;
   }
 
-  PureCluster cluster_;
+  SimulatedCluster cluster_;
   ShardId a_;
   ShardId b_;
 };
@@ -75,27 +75,27 @@ TEST_F(AdminCommandsTest, RejectsInvalidMoves) {
             "node 1 does not have the worker role");
   EXPECT_EQ(ErrorOf(cluster::TransferLeadership{a_, NodeId(5)}),
             "node 5 is not a member of shard 16 of collection 'a'");
-  Do(cluster::DrainNode{NodeId(5)});
+  RunOk(cluster::DrainNode{NodeId(5)});
   EXPECT_EQ(ErrorOf(cluster::MoveReplica{a_, NodeId(2), NodeId(5)}), "node 5 is being drained");
 }
 
 TEST_F(AdminCommandsTest, MoveIsIdempotent) {
   const cluster::MoveReplica move{a_, NodeId(2), NodeId(5)};
-  Do(move);
+  RunOk(move);
   const Catalog in_progress = cluster_.catalog();
-  Do(move);
+  RunOk(move);
   EXPECT_EQ(cluster_.catalog(), in_progress);
   EXPECT_NE(ErrorOf(cluster::MoveReplica{a_, NodeId(3), NodeId(2)}).find("has a replica"),
             std::string::npos)
       << "the old replica stays until the new one is ready";
   EXPECT_TRUE(cluster_.Settle());
   const Catalog done = cluster_.catalog();
-  Do(move);
+  RunOk(move);
   EXPECT_EQ(cluster_.catalog(), done);
 }
 
 TEST_F(AdminCommandsTest, AllowsOneMembershipChangePerShardAtATime) {
-  Do(cluster::MoveReplica{b_, NodeId(5), NodeId(2)});
+  RunOk(cluster::MoveReplica{b_, NodeId(5), NodeId(2)});
   EXPECT_NE(ErrorOf(cluster::MoveReplica{b_, NodeId(2), NodeId(3)}, Reason::kUnavailable)
                 .find("is in progress"),
             std::string::npos);
@@ -112,13 +112,13 @@ TEST_F(AdminCommandsTest, RemovalNeverLosesData) {
   cluster_.Start(NodeId(5));
   cluster_.Kill(NodeId(2));
   cluster_.Run(seconds(10));
-  Do(cluster::RemoveNode{NodeId(2)});  // the other two replicas are alive
-  Do(cluster::RemoveNode{NodeId(2)});
+  RunOk(cluster::RemoveNode{NodeId(2)});  // the other two replicas are alive
+  RunOk(cluster::RemoveNode{NodeId(2)});
   EXPECT_EQ(ErrorOf(cluster::UndrainNode{NodeId(2)}), "node 2 was permanently removed");
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(Shard("a").replicas.size(), 3u);
 
-  Do(cluster::DrainNode{NodeId(5)});
+  RunOk(cluster::DrainNode{NodeId(5)});
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(Shard("b").replicas[0].node, NodeId(3)) << "moved to the least loaded worker";
 }
@@ -138,7 +138,7 @@ TEST_F(AdminCommandsTest, RecoveryRequiresLostQuorumAndAcceptedDataLoss) {
         "may lose data", "the replicas on nodes 2, 3 are deleted", "--accept-data-loss"}) {
     EXPECT_NE(warning.find(part), std::string::npos) << warning;
   }
-  Do(cluster::RecoverShard{a_, true});
+  RunOk(cluster::RecoverShard{a_, true});
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_NE(ErrorOf(cluster::RecoverShard{a_, true}).find("has a leader"), std::string::npos);
   // The old nodes return and delete their stale replicas, and the shard regains three replicas.
@@ -160,24 +160,24 @@ TEST_F(AdminCommandsTest, RecoveryFailsWithoutASurvivor) {
 }
 
 TEST_F(AdminCommandsTest, DrainedNodeCanBeRemovedWhileAlive) {
-  Do(cluster::RemovePlacementMember{NodeId(2)});
+  RunOk(cluster::RemovePlacementMember{NodeId(2)});
   EXPECT_TRUE(cluster_.Settle());
-  Do(cluster::DrainNode{NodeId(2)});
+  RunOk(cluster::DrainNode{NodeId(2)});
   EXPECT_TRUE(cluster_.Settle());
-  Do(cluster::RemoveNode{NodeId(2)});
+  RunOk(cluster::RemoveNode{NodeId(2)});
   EXPECT_EQ(cluster_.catalog().nodes.at(NodeId(2)).state, cluster::NodeState::kRemoved);
 }
 
 TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
   const auto& placement = cluster_.catalog().placement.replicas;
   ASSERT_EQ(placement.size(), 3u);
-  NodeId outsider(2);
+  NodeId non_member(2);
   while (std::any_of(placement.begin(), placement.end(),
-                     [&](const auto& replica) { return replica.node == outsider; })) {
-    outsider = NodeId(outsider.value() + 1);
+                     [&](const auto& replica) { return replica.node == non_member; })) {
+    non_member = NodeId(non_member.value() + 1);
   }
-  Do(cluster::RemovePlacementMember{outsider});  // not a member, so a no-op
-  Do(cluster::AddPlacementMember{outsider});
+  RunOk(cluster::RemovePlacementMember{non_member});  // not a member, so a no-op
+  RunOk(cluster::AddPlacementMember{non_member});
   EXPECT_EQ(cluster_.catalog().placement_size, 4u);
   EXPECT_TRUE(cluster_.Settle());
   EXPECT_EQ(placement.size(), 4u);
@@ -185,17 +185,17 @@ TEST_F(AdminCommandsTest, PlacementMemberRemovalPreservesQuorum) {
   const NodeId third = placement[2].node;
   cluster_.Kill(second);
   cluster_.Run(seconds(10));
-  Do(cluster::RemovePlacementMember{second});
+  RunOk(cluster::RemovePlacementMember{second});
   cluster_.Run(seconds(5));
   cluster_.Kill(third);
   cluster_.Run(seconds(10));
   EXPECT_EQ(
-      ErrorOf(cluster::RemovePlacementMember{outsider}),
-      "removing node " + std::to_string(outsider.value()) +
+      ErrorOf(cluster::RemovePlacementMember{non_member}),
+      "removing node " + std::to_string(non_member.value()) +
           " would leave the placement group without a quorum: only 1 of 2 members would be alive");
-  Do(cluster::RemovePlacementMember{third});
+  RunOk(cluster::RemovePlacementMember{third});
   cluster_.Run(seconds(5));
-  Do(cluster::RemovePlacementMember{outsider});
+  RunOk(cluster::RemovePlacementMember{non_member});
   cluster_.Run(seconds(5));
   EXPECT_EQ(placement.size(), 1u);
   EXPECT_NE(ErrorOf(cluster::RemovePlacementMember{NodeId(1)}).find("is the last member"),

@@ -16,16 +16,16 @@ ApiKey ReadKey(const std::string& name) {
 TEST(ApiKeysTest, MapHasKeyFromCreationUntilRevocation) {
   Catalog catalog = testing::ClusterOf(1);
   const ApiKey key = ReadKey("app");
-  const uint64_t created = testing::Must({1, CreateApiKey{key}}, &catalog).map_version;
+  const uint64_t created = testing::ApplyOk({1, CreateApiKey{key}}, &catalog).map_version;
   EXPECT_EQ(MakeClusterMap(catalog)->api_keys.at(key.secret_hash), key);
-  EXPECT_EQ(testing::Must({1, CreateApiKey{key}}, &catalog).map_version, created);
-  EXPECT_GT(testing::Must({1, RevokeApiKey{"app"}}, &catalog).map_version, created);
+  EXPECT_EQ(testing::ApplyOk({1, CreateApiKey{key}}, &catalog).map_version, created);
+  EXPECT_GT(testing::ApplyOk({1, RevokeApiKey{"app"}}, &catalog).map_version, created);
   EXPECT_TRUE(MakeClusterMap(catalog)->api_keys.empty());
 }
 
 TEST(ApiKeysTest, RejectsConflictsInvalidKeysAndUnknownNames) {
   Catalog catalog = testing::ClusterOf(1);
-  testing::Must({1, CreateApiKey{ReadKey("app")}}, &catalog);
+  testing::ApplyOk({1, CreateApiKey{ReadKey("app")}}, &catalog);
   const Catalog before = catalog;
   ApiKey same_name = ReadKey("other");
   same_name.name = "app";
@@ -57,7 +57,7 @@ TEST(ApiKeysTest, LogAndCheckpointKeepEveryField) {
     EXPECT_EQ(DecodeCommand(EncodeCommand(create)).value(), create);
     CheckpointState state;
     state.catalog = testing::ClusterOf(1);
-    testing::Must(create, &state.catalog);
+    testing::ApplyOk(create, &state.catalog);
     EXPECT_EQ(DecodeCheckpoint(EncodeCheckpoint(state)).value().catalog, state.catalog);
   }
   const Command revoke{1, RevokeApiKey{"app"}};
@@ -65,7 +65,7 @@ TEST(ApiKeysTest, LogAndCheckpointKeepEveryField) {
 }
 
 TEST(ApiKeysTest, RequiresTheClusterVersion) {
-  testing::PureCluster cluster(testing::PureCluster::Options{});
+  testing::SimulatedCluster cluster(testing::SimulatedCluster::Options{});
   EXPECT_EQ(ReasonOf(cluster.RunAdminCommand(CreateApiKey{ReadKey("app")})), Reason::kUnsupported);
   RegisterNode upgraded = testing::Registration(1);
   upgraded.info.versions = kSupportedVersions;

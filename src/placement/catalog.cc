@@ -82,7 +82,7 @@ StatusOr<CommandResult> Apply(const InitCluster& command, int64_t, Catalog* cata
 }
 
 // Finds the catalog entry of the registering node. Returns nullptr for a new node.
-StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& catalog) {
+StatusOr<const NodeInfo*> FindRegisteredNode(const RegisterNode& command, const Catalog& catalog) {
   const NodeInfo& info = command.info;
   if (!command.cluster_id.empty() && command.cluster_id != catalog.cluster_id) {
     return InvalidArgument(
@@ -123,11 +123,12 @@ StatusOr<const NodeInfo*> Identify(const RegisterNode& command, const Catalog& c
   return existing;
 }
 
-// Whether a data directory that reports `reported` is a stale copy of one that reported `seen`.
-// Repeating the last generation is valid, because after a crash the node may not know that it was
-// acknowledged. So is skipping ahead, which happens when placement itself was restored from a
-// backup.
-bool IsOlder(const cluster::StoreGeneration& reported, const cluster::StoreGeneration& seen) {
+// Whether the `reported` generation comes from a stale copy of the data directory, given the last
+// generation `seen`. Repeating the last generation is valid, because after a crash the node may not
+// know that it was acknowledged. So is skipping ahead, which happens when placement itself was
+// restored from a backup.
+bool IsStaleGeneration(const cluster::StoreGeneration& reported,
+                       const cluster::StoreGeneration& seen) {
   if (reported.number == seen.number) return reported.mark != seen.mark;
   if (reported.number == seen.number + 1) return reported.previous_mark != seen.mark;
   return reported.number < seen.number;
@@ -136,7 +137,7 @@ bool IsOlder(const cluster::StoreGeneration& reported, const cluster::StoreGener
 // Rejects a stale copy, because it lacks votes and log entries that other nodes rely on.
 Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& catalog) {
   const auto seen = catalog.generations.find(node);
-  if (seen == catalog.generations.end() || !IsOlder(command.generation, seen->second)) {
+  if (seen == catalog.generations.end() || !IsStaleGeneration(command.generation, seen->second)) {
     return OkStatus();
   }
   return InvalidArgument(
@@ -172,7 +173,7 @@ void RemovePermanently(NodeInfo* info, Catalog* catalog) {
 
 StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* catalog) {
   if (catalog->cluster_id.empty()) return NotInitialized();
-  VECTRON_ASSIGN_OR_RETURN(const NodeInfo* existing, Identify(command, *catalog));
+  VECTRON_ASSIGN_OR_RETURN(const NodeInfo* existing, FindRegisteredNode(command, *catalog));
   NodeInfo info = command.info;
   info.node = existing == nullptr ? NodeId() : existing->node;
   VECTRON_RETURN_IF_ERROR(CheckGeneration(command, info.node, *catalog));
@@ -251,7 +252,7 @@ Status CheckPlacements(const CreateCollection& command, const Catalog& catalog) 
 // Maps aliases to collection names.
 using AliasOwners = std::map<std::string, std::string>;
 
-AliasOwners OwnersOf(const Catalog& catalog) {
+AliasOwners AliasOwnersOf(const Catalog& catalog) {
   AliasOwners owners;
   for (const auto& [name, info] : catalog.collections) {
     for (const std::string& alias : info.aliases) owners[alias] = name;
@@ -285,7 +286,7 @@ Status ChangeAlias(const cluster::AliasChange& change, const Catalog& catalog,
 }
 
 StatusOr<CommandResult> Apply(const ChangeAliases& command, int64_t, Catalog* catalog) {
-  const AliasOwners before = OwnersOf(*catalog);
+  const AliasOwners before = AliasOwnersOf(*catalog);
   AliasOwners owners = before;
   for (const cluster::AliasChange& change : command.changes) {
     VECTRON_RETURN_IF_ERROR(ChangeAlias(change, *catalog, &owners));
@@ -325,7 +326,7 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   if (existing != catalog->collections.end()) {
     return CollectionExists(command.config, existing->second.config);
   }
-  const AliasOwners owners = OwnersOf(*catalog);
+  const AliasOwners owners = AliasOwnersOf(*catalog);
   if (const auto alias = owners.find(command.config.name); alias != owners.end()) {
     return InvalidArgument(
         fmt::format("'{}' is an alias of collection '{}'", alias->first, alias->second));
@@ -374,7 +375,7 @@ StatusOr<CommandResult> Apply(const DropCollection& command, int64_t, Catalog* c
 // Adds the valid candidates that are not in use as a name or an alias, up to the limit.
 void AddUnusedAliases(const std::vector<std::string>& candidates, const Catalog& catalog,
                       cluster::CollectionInfo* info) {
-  AliasOwners owners = OwnersOf(catalog);
+  AliasOwners owners = AliasOwnersOf(catalog);
   for (const std::string& alias : candidates) {
     if (info->aliases.size() == cluster::kAliasesMax) break;
     if (!ValidateNewCollectionName(alias).ok() || catalog.collections.contains(alias)) continue;
@@ -400,7 +401,7 @@ StatusOr<CommandResult> Apply(const PublishCollection& command, int64_t time_ms,
     return MakeError(Reason::kCollectionExists,
                      fmt::format("collection '{}' already exists", command.name));
   }
-  if (OwnersOf(*catalog).contains(command.name)) {
+  if (AliasOwnersOf(*catalog).contains(command.name)) {
     return InvalidArgument(fmt::format("'{}' is an alias of another collection", command.name));
   }
   cluster::CollectionInfo info = std::move(catalog->collections.extract(staging).mapped());
@@ -458,21 +459,22 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
   VECTRON_RETURN_IF_ERROR(CheckAttributes(command.to.attributes));
   if (command.to.config.replication_factor == 0) return NoReplicationFactor();
   cluster::CollectionInfo& info = found->second;
-  const cluster::CollectionSettings present{info.config, info.attributes};
-  if (present != command.from) {
+  const cluster::CollectionSettings current{info.config, info.attributes};
+  if (current != command.from) {
     return MakeError(Reason::kStaleEpoch, "the collection's settings changed concurrently");
   }
   if (AffectsShards(info.config.vectors, command.to.config.vectors)) {
     VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kVectorChanges, catalog->cluster_version));
-    // The change reaches the shards with a new fence, which a pending drop would not let it raise.
+    // The change reaches the shards with a new fence, which cannot be raised while a drop is
+    // pending.
     if (info.changing == FenceScope::kAll) {
       return MakeError(Reason::kUnavailable, "the collection is being dropped");
     }
   }
-  if (present != command.to) {
+  if (current != command.to) {
     info.config = command.to.config;
     for (VectorConfig& vector : info.config.vectors) {
-      const VectorConfig* const old = FindVectorByName(present.config.vectors, vector.name);
+      const VectorConfig* const old = FindVectorByName(current.config.vectors, vector.name);
       vector.added_version = old != nullptr ? old->added_version : catalog->map_version + 1;
     }
     info.attributes = command.to.attributes;
@@ -549,7 +551,7 @@ bool CanHost(GroupId group, NodeId node, const std::vector<ShardReplica>& replic
   return true;
 }
 
-bool Change(const ReplicaChange& change, Catalog* catalog) {
+bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
   const GroupMembers group = FindGroup(change.group, catalog);
   if (group.replicas == nullptr || *group.conf_version != change.conf_version) return false;
   if (change.add.empty() && change.remove.empty() && change.keep.empty()) return false;
@@ -595,7 +597,7 @@ StatusOr<CommandResult> Apply(const ChangePlacementGroup& command, int64_t, Cata
   if (command.change.group != kPlacementGroup || command.size > kPlacementSizeMax) {
     return InvalidArgument("invalid change to the placement group");
   }
-  if (!Change(command.change, catalog)) {
+  if (!ApplyReplicaChange(command.change, catalog)) {
     return MakeError(Reason::kStaleEpoch, "the placement group's membership changed concurrently");
   }
   catalog->placement_size = command.size;
@@ -610,7 +612,8 @@ StatusOr<CommandResult> Apply(const UpdateReplicas& command, int64_t, Catalog* c
     has_updates |= catalog->tombstones.erase(tombstone) > 0;
   }
   uint64_t changed = 0;
-  for (const ReplicaChange& change : command.changes) changed += Change(change, catalog) ? 1 : 0;
+  for (const ReplicaChange& change : command.changes)
+    changed += ApplyReplicaChange(change, catalog) ? 1 : 0;
   if (has_updates || changed > 0) ++catalog->map_version;
   return CommandResult{changed, catalog->map_version};
 }
@@ -640,8 +643,8 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
   return CommandResult{replacement.replica.value(), ++catalog->map_version};
 }
 
-// Replaces the fields that a cluster map has. The versions never decrease.
-void AdoptMapFields(const Catalog& newer, Catalog* catalog) {
+// Copies the fields that are part of the cluster map from `newer`. The versions never decrease.
+void CopyMapFields(const Catalog& newer, Catalog* catalog) {
   catalog->map_version = std::max(catalog->map_version, newer.map_version);
   catalog->cluster_version = std::max(catalog->cluster_version, newer.cluster_version);
   catalog->collections = newer.collections;
@@ -651,7 +654,8 @@ void AdoptMapFields(const Catalog& newer, Catalog* catalog) {
   catalog->api_keys = newer.api_keys;
 }
 
-// Moves every id counter well past the ids in use. A map does not show the ids of what was dropped.
+// Moves every id counter well past the ids in use. The gap covers the ids of dropped objects, which
+// a map does not contain.
 void SkipIds(Catalog* catalog) {
   const auto raise = [](auto* next, auto used) { *next = std::max(*next, used); };
   for (const auto& [node, info] : catalog->nodes) raise(&catalog->next_node, node);
@@ -684,7 +688,7 @@ StatusOr<CommandResult> Apply(const RecoverPlacement& command, int64_t, Catalog*
   if (command.newer.has_value()) {
     // A member that joined late may have received none of the log.
     if (catalog->cluster_id.empty()) catalog->cluster_id = command.newer->cluster_id;
-    AdoptMapFields(*command.newer, catalog);
+    CopyMapFields(*command.newer, catalog);
   }
   for (const NodeId node : command.lost_nodes) {
     const auto found = catalog->nodes.find(node);
@@ -718,8 +722,8 @@ StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* cata
   return CommandResult{0, catalog->map_version};
 }
 
-// Returns whether any mark was cleared.
-bool ClearMarks(const FenceVersions& fences, Catalog* catalog) {
+// Clears `changing` on the collections whose fence matches. Returns whether any was cleared.
+bool ClearChangingFlags(const FenceVersions& fences, Catalog* catalog) {
   bool cleared = false;
   for (const auto& [name, version] : fences) {
     const auto found = catalog->collections.find(name);
@@ -730,7 +734,7 @@ bool ClearMarks(const FenceVersions& fences, Catalog* catalog) {
 }
 
 StatusOr<CommandResult> Apply(const AbortChanges& command, int64_t, Catalog* catalog) {
-  if (ClearMarks(command.fences, catalog)) ++catalog->map_version;
+  if (ClearChangingFlags(command.fences, catalog)) ++catalog->map_version;
   return CommandResult{0, catalog->map_version};
 }
 
@@ -777,9 +781,10 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
     return MakeError(Reason::kStaleEpoch,
                      "the fences required by the change are no longer the enforced ones");
   }
-  ClearMarks(required_fences, &changed);
+  ClearChangingFlags(required_fences, &changed);
   for (const auto& [name, scope] : scopes) {
-    // Gateways without placement may use a map that is marked for settings, so fence that map too.
+    // While placement is down, gateways may use a map with a pending settings change, so fence that
+    // map too.
     if (!ScopeIncludes(scope, FenceScope::kSettings)) continue;
     if (catalog->collections.at(name).changing == FenceScope::kAll) continue;
     RaiseShardFences({changed.map_version, changed.map_version}, &changed.collections.at(name));

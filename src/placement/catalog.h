@@ -115,8 +115,8 @@ struct ReplicaChange {
   bool operator==(const ReplicaChange&) const = default;
 };
 
-// An operator's change to the placement group. Unlike the scheduler's changes, it fails if it no
-// longer applies.
+// An operator's change to the placement group's membership. Unlike the scheduler's changes, it
+// fails if it no longer applies.
 struct ChangePlacementGroup {
   ReplicaChange change;
   uint32_t size = 0;  // Catalog::placement_size
@@ -153,8 +153,8 @@ struct RecoverShard {
   bool operator==(const RecoverShard&) const = default;
 };
 
-// Upper bounds on the ids that the lost majority may have allocated without the survivors'
-// knowledge. Recovery skips this many ids, and kRecoveryVersionGap map versions.
+// Upper bounds on the ids that the lost majority may have allocated in entries that never reached
+// the survivors. Recovery skips this many ids, and kRecoveryVersionGap map versions.
 inline constexpr uint64_t kRecoveryIdGap = 1'000'000;
 inline constexpr uint64_t kRecoveryNodeGap = 1'000;
 

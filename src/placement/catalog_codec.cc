@@ -6,7 +6,7 @@
 namespace vectron::placement {
 namespace {
 
-StatusOr<cluster::CollectionInfo> StoredCollection(const pb::Collection& in) {
+StatusOr<cluster::CollectionInfo> DecodeStoredCollection(const pb::Collection& in) {
   VECTRON_ASSIGN_OR_RETURN(cluster::CollectionInfo info, FromProto(in));
   VECTRON_RETURN_IF_ERROR(
       Annotate(ValidateCollectionConfig(info.config), "a stored collection is malformed"));
@@ -66,7 +66,7 @@ StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in) {
   catalog.next_shard = ShardId(in.next_shard());
   catalog.next_replica = ReplicaId(in.next_replica());
   for (const pb::Collection& collection : in.collections()) {
-    VECTRON_ASSIGN_OR_RETURN(cluster::CollectionInfo info, StoredCollection(collection));
+    VECTRON_ASSIGN_OR_RETURN(cluster::CollectionInfo info, DecodeStoredCollection(collection));
     std::string name = info.config.name;
     if (!catalog.collections.emplace(std::move(name), std::move(info)).second) {
       return Malformed("list of collections");

@@ -9,15 +9,15 @@
 namespace vectron::placement {
 namespace {
 
+using testing::ApplyOk;
 using testing::ClusterOf;
 using testing::Config;
 using testing::InitialMembers;
-using testing::Must;
 using testing::Registration;
 
-NodeId AnyNode(Random* random) { return NodeId(random->Below(7)); }
+NodeId RandomNode(Random* random) { return NodeId(random->Below(7)); }
 
-ReplicaChange AnyReplicaChange(const Catalog& catalog, Random* random) {
+ReplicaChange RandomReplicaChange(const Catalog& catalog, Random* random) {
   ReplicaChange change;
   const std::vector<cluster::ShardReplica>* replicas = &catalog.placement.replicas;
   change.group = kPlacementGroup;
@@ -30,7 +30,7 @@ ReplicaChange AnyReplicaChange(const Catalog& catalog, Random* random) {
     replicas = &shard.replicas;
   }
   if (random->Below(8) == 0) ++change.conf_version;
-  for (uint64_t i = random->Below(3); i > 0; --i) change.add.push_back(AnyNode(random));
+  for (uint64_t i = random->Below(3); i > 0; --i) change.add.push_back(RandomNode(random));
   if (!replicas->empty() && random->Below(2) == 0) {
     change.remove.push_back((*replicas)[random->Below(replicas->size())].replica);
   }
@@ -41,9 +41,9 @@ ReplicaChange AnyReplicaChange(const Catalog& catalog, Random* random) {
   return change;
 }
 
-UpdateReplicas AnyUpdate(const Catalog& catalog, Random* random) {
+UpdateReplicas RandomUpdate(const Catalog& catalog, Random* random) {
   UpdateReplicas update;
-  const ReplicaChange change = AnyReplicaChange(catalog, random);
+  const ReplicaChange change = RandomReplicaChange(catalog, random);
   if (random->Below(2) == 0) update.completed.push_back({change.group, change.conf_version});
   if (random->Below(2) == 0) update.changes.push_back(change);
   for (const cluster::Tombstone& tombstone : catalog.tombstones) {
@@ -52,18 +52,18 @@ UpdateReplicas AnyUpdate(const Catalog& catalog, Random* random) {
   return update;
 }
 
-CreateCollection AnyCreation(const std::string& name, Random* random) {
+CreateCollection RandomCreateCollection(const std::string& name, Random* random) {
   const auto factor = static_cast<uint32_t>(random->Below(4));
   CreateCollection create{Config(name, static_cast<uint32_t>(random->Below(3)), factor), {}};
   for (uint64_t i = random->Below(4); i > 0; --i) {
     auto& nodes = create.placements.emplace_back();
-    for (uint64_t r = 0; r < factor; ++r) nodes.push_back(AnyNode(random));
+    for (uint64_t r = 0; r < factor; ++r) nodes.push_back(RandomNode(random));
   }
   return create;
 }
 
 // A random payload index with options that are valid for its type.
-PayloadIndex AnyIndex(Random* random) {
+PayloadIndex RandomPayloadIndex(Random* random) {
   PayloadIndex index{.type = static_cast<PayloadType>(1 + random->Below(8))};
   if (random->Below(2) == 0) index.enable_hnsw = random->Below(2) == 0;
   if (random->Below(2) == 0) index.on_disk = random->Below(2) == 0;
@@ -84,7 +84,7 @@ PayloadIndex AnyIndex(Random* random) {
 }
 
 // A random command, which is often invalid.
-Command AnyCommand(const Catalog& catalog, Random* random) {
+Command RandomCommand(const Catalog& catalog, Random* random) {
   const std::string name = "c" + std::to_string(random->Below(6));
   const auto time = static_cast<int64_t>(random->Below(1'000'000));
   switch (random->Below(13)) {
@@ -94,33 +94,33 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
                           static_cast<uint32_t>(random->Below(4))}};
     case 1: {
       RegisterNode node = Registration(random->Below(9), name, {{"zone", name}});
-      node.info.node = random->Below(2) == 0 ? NodeId() : AnyNode(random);
+      node.info.node = random->Below(2) == 0 ? NodeId() : RandomNode(random);
       node.info.addresses.http = "http";
       node.info.roles = {random->Below(3) != 0, random->Below(3) != 0, random->Below(3) != 0};
       node.info.versions = {1, 2};
-      node.displaced_node = AnyNode(random);
+      node.displaced_node = RandomNode(random);
       node.remove_displaced = random->Below(4) == 0;
       if (random->Below(2) == 0) node.generation = {1 + random->Below(3), 7, 7};
       return {time, std::move(node)};
     }
     case 2:
-      return {time, AnyCreation(name, random)};
+      return {time, RandomCreateCollection(name, random)};
     case 3:
       return {time, DropCollection{name}};
     case 4:
       return {time, SetReplicationFactor{name, static_cast<uint32_t>(random->Below(9))}};
     case 5:
-      return {time, SetNodeState{AnyNode(random),
+      return {time, SetNodeState{RandomNode(random),
                                  random->Below(20) == 0
                                      ? cluster::NodeState::kRemoved
                                      : static_cast<cluster::NodeState>(1 + random->Below(2)),
                                  random->Below(3)}};
     case 6:
-      return {time, ChangePlacementGroup{AnyReplicaChange(catalog, random),
+      return {time, ChangePlacementGroup{RandomReplicaChange(catalog, random),
                                          static_cast<uint32_t>(random->Below(9))}};
     case 7: {
       std::optional<PayloadIndex> index;
-      if (random->Below(3) != 0) index = AnyIndex(random);
+      if (random->Below(3) != 0) index = RandomPayloadIndex(random);
       return {time, SetPayloadIndex{name, "f" + std::to_string(random->Below(3)), index}};
     }
     case 8: {
@@ -145,7 +145,7 @@ Command AnyCommand(const Catalog& catalog, Random* random) {
       return {time, ChangeAliases{{{alias, name}, {"a5", "", random->Below(2) == 0 ? alias : ""}}}};
     }
     default:
-      return {time, AnyUpdate(catalog, random)};
+      return {time, RandomUpdate(catalog, random)};
   }
 }
 
@@ -180,7 +180,7 @@ TEST(CatalogCodecTest, EqualLogsProduceEqualCatalogs) {
     Catalog direct;
     Catalog stored;
     for (int step = 0; step < 300; ++step) {
-      const Command command = AnyCommand(direct, &random);
+      const Command command = RandomCommand(direct, &random);
       const auto decoded = DecodeCommand(EncodeCommand(command));
       ASSERT_TRUE(decoded.ok());
       ASSERT_EQ(*decoded, command);
@@ -216,9 +216,10 @@ TEST(CatalogCodecTest, EqualLogsProduceEqualCatalogs) {
 // Decoding arbitrary bytes must never crash.
 TEST(CatalogCodecTest, DecodingCorruptBytesNeverCrashes) {
   Catalog catalog = ClusterOf(4);
-  Must({1, CreateCollection{Config("a", 0, 2), {{NodeId(1)}, {NodeId(2), NodeId(3)}}}}, &catalog);
-  Must({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
-  Must({1, DropCollection{"b"}}, &catalog);
+  ApplyOk({1, CreateCollection{Config("a", 0, 2), {{NodeId(1)}, {NodeId(2), NodeId(3)}}}},
+          &catalog);
+  ApplyOk({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk({1, DropCollection{"b"}}, &catalog);
   const std::string good = EncodeCheckpoint({LogIndex(5), catalog, {{"k", "v"}}});
   Random random(3);
   size_t rejected = 0;
@@ -237,7 +238,7 @@ TEST(CatalogCodecTest, DecodingCorruptBytesNeverCrashes) {
   EXPECT_EQ(ReasonOf(DecodeCommand("").status()), Reason::kCorruption);
   EXPECT_EQ(ReasonOf(DecodeCommand("\xff\xff").status()), Reason::kCorruption);
   for (int i = 0; i < 4000; ++i) {
-    std::string bytes = EncodeCommand(AnyCommand(catalog, &random));
+    std::string bytes = EncodeCommand(RandomCommand(catalog, &random));
     if (bytes.empty()) continue;
     bytes[random.Below(bytes.size())] = static_cast<char>(random.Next());
     const auto command = DecodeCommand(bytes);
@@ -264,7 +265,7 @@ TEST(CatalogCodecTest, ReadsLegacySingleNodeFormat) {
   const auto command = DecodeCommand(init_command.SerializeAsString());
   ASSERT_TRUE(command.ok()) << command.status();
   Catalog catalog;
-  Must(*command, &catalog);
+  ApplyOk(*command, &catalog);
   EXPECT_EQ(catalog.placement.replicas, sole_member);
   EXPECT_TRUE(catalog.nodes.contains(NodeId(1)));
 }

@@ -12,10 +12,10 @@ namespace {
 using cluster::NodeState;
 using cluster::ReplicaState;
 using cluster::ShardReplica;
+using testing::ApplyOk;
 using testing::ClusterOf;
 using testing::Config;
 using testing::InitialMembers;
-using testing::Must;
 using testing::Registration;
 
 Reason ReasonFor(const Command& command, Catalog* catalog) {
@@ -40,7 +40,7 @@ TEST(CatalogTest, SecondInitClusterIsANoOp) {
 
 TEST(CatalogTest, InitClusterRegistersInitialMembersAndPlacementGroup) {
   Catalog catalog;
-  Must({1, InitCluster{"c1", InitialMembers(6), 5}}, &catalog);
+  ApplyOk({1, InitCluster{"c1", InitialMembers(6), 5}}, &catalog);
   EXPECT_EQ(catalog.nodes.size(), 6u);
   EXPECT_EQ(catalog.next_node, NodeId(7));
   EXPECT_EQ(catalog.placement.conf_version, 1u);
@@ -70,16 +70,16 @@ TEST(CatalogTest, StoreKeepsItsNodeId) {
   EXPECT_EQ(catalog.next_node, NodeId(4));
   const uint64_t version = catalog.map_version;
   // Re-registering unchanged is a no-op, with or without the node id.
-  EXPECT_EQ(Must({9, Registration(2)}, &catalog).id, 2u);
-  RegisterNode remembered = Registration(2);
-  remembered.info.node = NodeId(2);
-  remembered.cluster_id = "c1";
-  EXPECT_EQ(Must({9, remembered}, &catalog).id, 2u);
+  EXPECT_EQ(ApplyOk({9, Registration(2)}, &catalog).id, 2u);
+  RegisterNode with_node_id = Registration(2);
+  with_node_id.info.node = NodeId(2);
+  with_node_id.cluster_id = "c1";
+  EXPECT_EQ(ApplyOk({9, with_node_id}, &catalog).id, 2u);
   EXPECT_EQ(catalog.map_version, version);
   // Re-register with a new address.
-  EXPECT_EQ(Must({9, Registration(2, "h:1")}, &catalog).map_version, version + 1);
+  EXPECT_EQ(ApplyOk({9, Registration(2, "h:1")}, &catalog).map_version, version + 1);
   EXPECT_EQ(catalog.nodes.at(NodeId(2)).addresses.internal, "h:1");
-  EXPECT_EQ(Must({9, Registration(99)}, &catalog).id, 4u);
+  EXPECT_EQ(ApplyOk({9, Registration(99)}, &catalog).id, 4u);
 }
 
 TEST(CatalogTest, RejectsForeignNodes) {
@@ -104,10 +104,10 @@ TEST(CatalogTest, LegacyNodeAdoptsReportedStoreId) {
   Catalog catalog;
   std::vector<cluster::NodeInfo> initial_member(1);
   initial_member[0].node = NodeId(1);
-  Must({1, InitCluster{"c1", initial_member}}, &catalog);
+  ApplyOk({1, InitCluster{"c1", initial_member}}, &catalog);
   RegisterNode first = Registration(7);
   first.info.node = NodeId(1);
-  EXPECT_EQ(Must({1, first}, &catalog).id, 1u);
+  EXPECT_EQ(ApplyOk({1, first}, &catalog).id, 1u);
   EXPECT_EQ(catalog.nodes.at(NodeId(1)).store, StoreId(7));
   first.info.store = StoreId(8);
   EXPECT_EQ(ReasonFor({1, first}, &catalog), Reason::kInvalidArgument);
@@ -121,10 +121,10 @@ TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
     return Command{1, command};
   };
   const uint64_t map_version = catalog.map_version;
-  Must(registration(1, 10, 0), &catalog);
-  Must(registration(1, 10, 0), &catalog);  // a retry after a lost response
-  Must(registration(2, 20, 10), &catalog);
-  Must(registration(3, 30, 20), &catalog);
+  ApplyOk(registration(1, 10, 0), &catalog);
+  ApplyOk(registration(1, 10, 0), &catalog);  // a retry after a lost response
+  ApplyOk(registration(2, 20, 10), &catalog);
+  ApplyOk(registration(3, 30, 20), &catalog);
   EXPECT_EQ(catalog.map_version, map_version) << "generations are not part of the map";
 
   EXPECT_EQ(ReasonFor(registration(1, 10, 0), &catalog), Reason::kInvalidArgument);
@@ -139,20 +139,20 @@ TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
             std::string::npos);
 
   // Placement was restored from a backup, but the node was not.
-  Must(registration(9, 90, 80), &catalog);
+  ApplyOk(registration(9, 90, 80), &catalog);
   EXPECT_EQ(ReasonFor(registration(4, 40, 30), &catalog), Reason::kInvalidArgument);
 }
 
 TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
   Catalog catalog = ClusterOf(1);
-  Must({1, Registration(2, "h:1")}, &catalog);
+  ApplyOk({1, Registration(2, "h:1")}, &catalog);
   EXPECT_EQ(MessageFor({1, Registration(3, "h:1")}, &catalog),
             "address h:1 is in use by live node 2 and cannot be assigned to a new node");
   // The old node is unreachable and can be removed without losing data.
   RegisterNode replacement = Registration(3, "h:1");
   replacement.displaced_node = NodeId(2);
   replacement.remove_displaced = true;
-  EXPECT_EQ(Must({1, replacement}, &catalog).id, 3u);
+  EXPECT_EQ(ApplyOk({1, replacement}, &catalog).id, 3u);
   EXPECT_EQ(catalog.nodes.at(NodeId(2)).state, NodeState::kRemoved);
   EXPECT_NE(
       MessageFor({1, Registration(2)}, &catalog).find("was permanently removed from this cluster"),
@@ -160,22 +160,22 @@ TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
   // Here the old node's data is needed, so it may return at another address.
   RegisterNode new_node = Registration(4, "h:1");
   new_node.displaced_node = NodeId(3);
-  EXPECT_EQ(Must({1, new_node}, &catalog).id, 4u);
+  EXPECT_EQ(ApplyOk({1, new_node}, &catalog).id, 4u);
   EXPECT_EQ(catalog.nodes.at(NodeId(3)).addresses.internal, "");
-  EXPECT_EQ(Must({1, Registration(3, "h:2")}, &catalog).id, 3u);
+  EXPECT_EQ(ApplyOk({1, Registration(3, "h:2")}, &catalog).id, 3u);
 }
 
 TEST(CatalogTest, RemovalIsPermanentAndRequiresCurrentMapVersion) {
   Catalog catalog = ClusterOf(2);
   const NodeId node(2);
-  Must({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
+  ApplyOk({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
   const uint64_t version = catalog.map_version;
-  Must({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
+  ApplyOk({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
   EXPECT_EQ(catalog.map_version, version) << "the state did not change";
-  Must({1, SetNodeState{node, NodeState::kUp}}, &catalog);
+  ApplyOk({1, SetNodeState{node, NodeState::kUp}}, &catalog);
   EXPECT_EQ(ReasonFor({1, SetNodeState{node, NodeState::kRemoved, version}}, &catalog),
             Reason::kStaleEpoch);
-  Must({1, SetNodeState{node, NodeState::kRemoved, version + 1}}, &catalog);
+  ApplyOk({1, SetNodeState{node, NodeState::kRemoved, version + 1}}, &catalog);
   EXPECT_EQ(ReasonFor({1, SetNodeState{node, NodeState::kUp}}, &catalog), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonFor({1, SetNodeState{NodeId(9), NodeState::kUp}}, &catalog),
             Reason::kInvalidArgument);
@@ -184,7 +184,7 @@ TEST(CatalogTest, RemovalIsPermanentAndRequiresCurrentMapVersion) {
 TEST(CatalogTest, CreationCoversTheHashSpaceAndNeverReusesIds) {
   Catalog catalog = ClusterOf(2);
   const CreateCollection create{Config("a"), {{NodeId(1)}, {NodeId(2)}, {NodeId(1)}}};
-  const CommandResult first = Must({1234, create}, &catalog);
+  const CommandResult first = ApplyOk({1234, create}, &catalog);
   const cluster::CollectionInfo info = catalog.collections.at("a");
   EXPECT_EQ(info.config.shard_count, 3u);
   EXPECT_EQ(info.created_at_ms, 1234);
@@ -194,9 +194,9 @@ TEST(CatalogTest, CreationCoversTheHashSpaceAndNeverReusesIds) {
   EXPECT_EQ(info.shards[2].range.last, ~uint64_t{0});
   EXPECT_EQ(info.shards[1].replicas[0].node, NodeId(2));
 
-  EXPECT_EQ(Must({1, DropCollection{"a"}}, &catalog).id, first.id);
-  EXPECT_EQ(Must({1, DropCollection{"a"}}, &catalog).id, 0u);
-  Must({1, create}, &catalog);
+  EXPECT_EQ(ApplyOk({1, DropCollection{"a"}}, &catalog).id, first.id);
+  EXPECT_EQ(ApplyOk({1, DropCollection{"a"}}, &catalog).id, 0u);
+  ApplyOk({1, create}, &catalog);
   const cluster::CollectionInfo recreated = catalog.collections.at("a");
   EXPECT_GT(recreated.id, info.id);
   EXPECT_GT(recreated.shards[0].id, info.shards[2].id);
@@ -208,7 +208,7 @@ TEST(CatalogTest, CreationErrors) {
   const auto create = [](CollectionConfig config, std::vector<std::vector<NodeId>> placements) {
     return Command{1, CreateCollection{std::move(config), std::move(placements)}};
   };
-  Must(create(Config("a", 1), {{NodeId(1)}}), &catalog);
+  ApplyOk(create(Config("a", 1), {{NodeId(1)}}), &catalog);
   EXPECT_EQ(ReasonFor(create(Config("a", 1), {{NodeId(1)}}), &catalog), Reason::kCollectionExists);
   EXPECT_EQ(ReasonFor(create(Config("../x"), {{NodeId(1)}}), &catalog), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonFor(create(Config("b"), {}), &catalog), Reason::kInvalidArgument);
@@ -222,7 +222,7 @@ TEST(CatalogTest, CreationErrors) {
   EXPECT_EQ(ReasonFor(create(two, {{NodeId(1), NodeId(1)}}), &catalog), Reason::kInvalidArgument);
   catalog.nodes.at(NodeId(2)).state = NodeState::kDraining;
   EXPECT_EQ(ReasonFor(create(two, {{NodeId(1), NodeId(2)}}), &catalog), Reason::kStaleEpoch);
-  Must(create(two, {{NodeId(1)}}), &catalog);  // the second replica is added later
+  ApplyOk(create(two, {{NodeId(1)}}), &catalog);  // the second replica is added later
 }
 
 TEST(CatalogTest, PayloadIndexesBelongToTheirCollection) {
@@ -269,11 +269,11 @@ TEST(CatalogTest, ExistsErrorReportsWhetherSettingsMatch) {
 
 TEST(CatalogTest, TheReplicationFactorCanBeChanged) {
   Catalog catalog = ClusterOf(1);
-  Must({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
   const uint64_t version = catalog.map_version;
-  Must({1, SetReplicationFactor{"a", 3}}, &catalog);
+  ApplyOk({1, SetReplicationFactor{"a", 3}}, &catalog);
   EXPECT_EQ(catalog.collections.at("a").config.replication_factor, 3u);
-  EXPECT_EQ(Must({1, SetReplicationFactor{"a", 3}}, &catalog).map_version, version + 1);
+  EXPECT_EQ(ApplyOk({1, SetReplicationFactor{"a", 3}}, &catalog).map_version, version + 1);
   EXPECT_EQ(ReasonFor({1, SetReplicationFactor{"a", 0}}, &catalog), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonFor({1, SetReplicationFactor{"a", 99}}, &catalog), Reason::kLimitExceeded);
   EXPECT_EQ(ReasonFor({1, SetReplicationFactor{"b", 3}}, &catalog), Reason::kCollectionNotFound);
@@ -281,14 +281,14 @@ TEST(CatalogTest, TheReplicationFactorCanBeChanged) {
 
 TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   Catalog catalog = ClusterOf(1);
-  Must({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
   const cluster::CollectionInfo& info = catalog.collections.at("a");
   const cluster::CollectionSettings from{info.config, info.attributes};
   cluster::CollectionSettings to = from;
   to.config.vectors[0].hnsw.ef_search = 99;
   to.attributes.metadata = R"({"x":1})";
   const uint64_t version = catalog.map_version;
-  EXPECT_EQ(Must({1, ChangeSettings{from, to}}, &catalog).map_version, version + 1);
+  EXPECT_EQ(ApplyOk({1, ChangeSettings{from, to}}, &catalog).map_version, version + 1);
   EXPECT_EQ(info.config, to.config);
   EXPECT_EQ(info.attributes, to.attributes);
   EXPECT_EQ(ReasonFor({1, ChangeSettings{from, to}}, &catalog), Reason::kStaleEpoch);
@@ -313,15 +313,15 @@ TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   catalog.cluster_version = 1;
   EXPECT_EQ(ReasonFor({1, ChangeSettings{to, added}}, &catalog), Reason::kUnsupported);
   catalog.cluster_version = feature::kVectorChanges.since;
-  const uint64_t added_version = Must({1, ChangeSettings{to, added}}, &catalog).map_version;
+  const uint64_t added_version = ApplyOk({1, ChangeSettings{to, added}}, &catalog).map_version;
   added.config.vectors.back().added_version = added_version;
   EXPECT_EQ(catalog.collections.at("a").config, added.config);
 }
 
 TEST(CatalogTest, AliasChangesAreAtomic) {
   Catalog catalog = ClusterOf(1);
-  Must({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
-  Must({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
   using Aliases = std::vector<std::string>;
   const Aliases& aliases_a = catalog.collections.at("a").aliases;
   const Aliases& aliases_b = catalog.collections.at("b").aliases;
@@ -329,11 +329,11 @@ TEST(CatalogTest, AliasChangesAreAtomic) {
   const auto change = [&](std::vector<cluster::AliasChange> changes) {
     return Command{1, ChangeAliases{std::move(changes)}};
   };
-  EXPECT_EQ(Must(change({{"live", "a"}, {"all", "a"}}), &catalog).map_version, version + 1);
+  EXPECT_EQ(ApplyOk(change({{"live", "a"}, {"all", "a"}}), &catalog).map_version, version + 1);
   EXPECT_EQ(aliases_a, (Aliases{"all", "live"}));
   // A no-op does not need a new map version.
-  EXPECT_EQ(Must(change({{"live", "a"}, {"none", ""}}), &catalog).map_version, version + 1);
-  Must(change({{"live", "b"}, {"every", "", "all"}}), &catalog);
+  EXPECT_EQ(ApplyOk(change({{"live", "a"}, {"none", ""}}), &catalog).map_version, version + 1);
+  ApplyOk(change({{"live", "b"}, {"every", "", "all"}}), &catalog);
   EXPECT_EQ(aliases_a, Aliases{"every"});
   EXPECT_EQ(aliases_b, Aliases{"live"});
 
@@ -345,15 +345,15 @@ TEST(CatalogTest, AliasChangesAreAtomic) {
   EXPECT_EQ(aliases_b, Aliases{"live"});
   EXPECT_EQ(ReasonFor({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog),
             Reason::kInvalidArgument);
-  Must({1, DropCollection{"b"}}, &catalog);
-  Must({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk({1, DropCollection{"b"}}, &catalog);
+  ApplyOk({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog);
 }
 
 TEST(CatalogTest, ClusterMapReflectsCatalog) {
   Catalog catalog = ClusterOf(2);
-  Must({1, CreateCollection{Config("a"), {{NodeId(1)}, {NodeId(2)}}}}, &catalog);
-  Must({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
-  Must({1, DropCollection{"b"}}, &catalog);
+  ApplyOk({1, CreateCollection{Config("a"), {{NodeId(1)}, {NodeId(2)}}}}, &catalog);
+  ApplyOk({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
+  ApplyOk({1, DropCollection{"b"}}, &catalog);
   const cluster::ClusterMapPtr map = MakeClusterMap(catalog);
   EXPECT_EQ(map->version, catalog.map_version);
   EXPECT_EQ(map->cluster_id, "c1");
@@ -369,7 +369,8 @@ TEST(CatalogTest, ClusterMapReflectsCatalog) {
 class ReplicaChangeTest : public ::testing::Test {
  protected:
   void SetUp() override {
-    Must({1, CreateCollection{Config("a", 1, 3), {{NodeId(1), NodeId(2), NodeId(3)}}}}, &catalog_);
+    ApplyOk({1, CreateCollection{Config("a", 1, 3), {{NodeId(1), NodeId(2), NodeId(3)}}}},
+            &catalog_);
   }
 
   const cluster::ShardInfo& shard() const { return catalog_.collections.at("a").shards[0]; }
@@ -378,12 +379,12 @@ class ReplicaChangeTest : public ::testing::Test {
   uint64_t Change(uint64_t conf_version, std::vector<NodeId> add, std::vector<ReplicaId> remove) {
     UpdateReplicas update;
     update.changes = {{GroupOf(shard().id), conf_version, std::move(add), std::move(remove)}};
-    return Must({1, update}, &catalog_).id;
+    return ApplyOk({1, update}, &catalog_).id;
   }
   void CompleteChange(uint64_t conf_version) {
     UpdateReplicas update;
     update.completed = {{GroupOf(shard().id), conf_version}};
-    Must({1, update}, &catalog_);
+    ApplyOk({1, update}, &catalog_);
   }
 
   Catalog catalog_ = ClusterOf(5);
@@ -412,7 +413,7 @@ TEST_F(ReplicaChangeTest, MovePassesThroughJoiningLeavingAndTombstone) {
   EXPECT_EQ(Change(2, {old.node}, {}), 0u);
   UpdateReplicas done;
   done.destroyed = {tombstone_entry};
-  Must({1, done}, &catalog_);
+  ApplyOk({1, done}, &catalog_);
   EXPECT_TRUE(catalog_.tombstones.empty());
   EXPECT_EQ(Change(2, {old.node}, {}), 1u);
 }
@@ -422,14 +423,14 @@ TEST_F(ReplicaChangeTest, MoveCanBeRolledBack) {
   EXPECT_EQ(Change(1, {NodeId(4)}, {before[2].replica}), 1u);
   UpdateReplicas back;
   back.changes = {{GroupOf(shard().id), 2, {}, {replicas()[3].replica}, {before[2].replica}}};
-  EXPECT_EQ(Must({1, back}, &catalog_).id, 1u);
+  EXPECT_EQ(ApplyOk({1, back}, &catalog_).id, 1u);
   EXPECT_EQ(replicas()[2], before[2]);
   CompleteChange(3);
   EXPECT_EQ(replicas(), before);
   // There is no leaving replica left to reinstate.
   back.changes[0].conf_version = 3;
   back.changes[0].remove.clear();
-  EXPECT_EQ(Must({1, back}, &catalog_).id, 0u);
+  EXPECT_EQ(ApplyOk({1, back}, &catalog_).id, 0u);
 }
 
 TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
@@ -449,7 +450,7 @@ TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
   unknown.changes = {{GroupId(4711), 1, {NodeId(4)}, {}}};
   unknown.completed = {{GroupId(4711), 1}};
   unknown.destroyed = {{GroupId(4711), ReplicaId(1), NodeId(1)}};
-  EXPECT_EQ(Must({1, unknown}, &catalog_).id, 0u);
+  EXPECT_EQ(ApplyOk({1, unknown}, &catalog_).id, 0u);
   EXPECT_EQ(catalog_, before);
   catalog_.nodes.at(NodeId(4)).state = NodeState::kDraining;
   catalog_.nodes.at(NodeId(5)).roles.worker = false;
@@ -460,7 +461,7 @@ TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {
 TEST_F(ReplicaChangeTest, RecoveryConvertsSurvivorIntoSoleNewReplica) {
   const std::vector<cluster::ShardReplica> old = replicas();
   const RecoverShard recovery{shard().id, 1, old[1].replica};
-  const uint64_t replacement = Must({1, recovery}, &catalog_).id;
+  const uint64_t replacement = ApplyOk({1, recovery}, &catalog_).id;
   const cluster::ShardReplica sole{ReplicaId(replacement), old[1].node, ReplicaState::kMember,
                                    old[1].replica};
   EXPECT_EQ(replicas(), std::vector{sole});
@@ -474,39 +475,39 @@ TEST_F(ReplicaChangeTest, RecoveryConvertsSurvivorIntoSoleNewReplica) {
   EXPECT_EQ(ReasonFor({1, RecoverShard{shard().id, 2, old[1].replica}}, &catalog_),
             Reason::kInvalidArgument);
   // A node that missed the recovery still has the shard under the old replica id.
-  Must({1, DropCollection{"a"}}, &catalog_);
+  ApplyOk({1, DropCollection{"a"}}, &catalog_);
   EXPECT_TRUE(catalog_.tombstones.contains({group, old[1].replica, old[1].node}));
   EXPECT_TRUE(catalog_.tombstones.contains({group, sole.replica, old[1].node}));
 }
 
 TEST_F(ReplicaChangeTest, DroppedShardsLeaveTombstonesButNotOnRemovedNodes) {
-  Must({1, SetNodeState{NodeId(3), NodeState::kRemoved}}, &catalog_);
-  Must({1, DropCollection{"a"}}, &catalog_);
+  ApplyOk({1, SetNodeState{NodeId(3), NodeState::kRemoved}}, &catalog_);
+  ApplyOk({1, DropCollection{"a"}}, &catalog_);
   ASSERT_EQ(catalog_.tombstones.size(), 2u);
   EXPECT_EQ(catalog_.tombstones.begin()->node, NodeId(1));
-  Must({1, SetNodeState{NodeId(1), NodeState::kRemoved}}, &catalog_);
+  ApplyOk({1, SetNodeState{NodeId(1), NodeState::kRemoved}}, &catalog_);
   EXPECT_EQ(catalog_.tombstones.size(), 1u);
 }
 
 TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
   ReplicaChange change{kPlacementGroup, 1, {NodeId(2), NodeId(3)}, {}};
-  Must({1, ChangePlacementGroup{change, 0}}, &catalog_);
+  ApplyOk({1, ChangePlacementGroup{change, 0}}, &catalog_);
   ASSERT_EQ(catalog_.placement.replicas.size(), 3u);
   EXPECT_EQ(catalog_.placement.conf_version, 2u);
   EXPECT_EQ(ReasonFor({1, ChangePlacementGroup{change, 0}}, &catalog_), Reason::kStaleEpoch);
   UpdateReplicas completed;
   completed.completed = {{kPlacementGroup, 2}};
-  Must({1, completed}, &catalog_);
+  ApplyOk({1, completed}, &catalog_);
   change = {kPlacementGroup, 2, {}, {catalog_.placement.replicas[0].replica}};
-  Must({1, ChangePlacementGroup{change, 2}}, &catalog_);
+  ApplyOk({1, ChangePlacementGroup{change, 2}}, &catalog_);
   completed.completed = {{kPlacementGroup, 3}};
-  Must({1, completed}, &catalog_);
+  ApplyOk({1, completed}, &catalog_);
   EXPECT_EQ(catalog_.placement.replicas.size(), 2u);
   EXPECT_EQ(catalog_.placement_size, 2u);
   EXPECT_EQ(catalog_.tombstones.begin()->group, kPlacementGroup);
   // Replica ids are unique within a group, including the id assigned at bootstrap.
   change = {kPlacementGroup, 3, {NodeId(4)}, {}};
-  Must({1, ChangePlacementGroup{change, 0}}, &catalog_);
+  ApplyOk({1, ChangePlacementGroup{change, 0}}, &catalog_);
   EXPECT_GT(catalog_.placement.replicas[2].replica, catalog_.placement.replicas[1].replica);
   change.group = GroupOf(shard().id);
   EXPECT_EQ(ReasonFor({1, ChangePlacementGroup{change, 0}}, &catalog_), Reason::kInvalidArgument);
@@ -520,15 +521,15 @@ Command RegistrationWithVersions(uint64_t store, VersionRange versions) {
 
 TEST(CatalogTest, ClusterVersionRisesWhenAllNodesSupportItAndNeverFalls) {
   Catalog catalog = ClusterOf(3);
-  Must(RegistrationWithVersions(1, {1, 3}), &catalog);
-  Must(RegistrationWithVersions(2, {1, 2}), &catalog);
-  Must(RegistrationWithVersions(1, {1, 1}), &catalog);  // rolled back
-  Must(RegistrationWithVersions(3, {1, 3}), &catalog);
+  ApplyOk(RegistrationWithVersions(1, {1, 3}), &catalog);
+  ApplyOk(RegistrationWithVersions(2, {1, 2}), &catalog);
+  ApplyOk(RegistrationWithVersions(1, {1, 1}), &catalog);  // rolled back
+  ApplyOk(RegistrationWithVersions(3, {1, 3}), &catalog);
   EXPECT_EQ(catalog.cluster_version, 1u);
   EXPECT_EQ(ReasonFor(RegistrationWithVersions(1, {2, 3}), &catalog), Reason::kInvalidArgument);
 
   const uint64_t before = catalog.map_version;
-  Must(RegistrationWithVersions(1, {1, 3}), &catalog);
+  ApplyOk(RegistrationWithVersions(1, {1, 3}), &catalog);
   EXPECT_EQ(MakeClusterMap(catalog)->cluster_version, 2u);
   EXPECT_GT(catalog.map_version, before);
   for (const uint64_t store : {1, 4}) {  // a member and a new node
@@ -536,9 +537,9 @@ TEST(CatalogTest, ClusterVersionRisesWhenAllNodesSupportItAndNeverFalls) {
               Reason::kInvalidArgument);
   }
 
-  Must({4, SetNodeState{NodeId(2), NodeState::kDraining}}, &catalog);
+  ApplyOk({4, SetNodeState{NodeId(2), NodeState::kDraining}}, &catalog);
   EXPECT_EQ(catalog.cluster_version, 2u);
-  Must({5, SetNodeState{NodeId(2), NodeState::kRemoved}}, &catalog);
+  ApplyOk({5, SetNodeState{NodeId(2), NodeState::kRemoved}}, &catalog);
   EXPECT_EQ(catalog.cluster_version, 3u);
 }
 

@@ -13,9 +13,9 @@ using cluster::ReplicaState;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 using testing::Config;
-using testing::In;
-using testing::LeaderOf;
-using testing::RequestOf;
+using testing::DeadlineAfter;
+using testing::LeaderReport;
+using testing::MakeRegisterRequest;
 
 class ClusterChangeTest : public testing::PlacementFixture {
  protected:
@@ -23,7 +23,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
     options_.worker_alive_timeout = milliseconds(1000);
     options_.repair_after = milliseconds(2000);
     PlacementFixture::SetUp();
-    ASSERT_TRUE(Register(RequestOf(1)).ok());
+    ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   }
 
   // A node without the placement role, because the fake host supports only single-member groups.
@@ -41,12 +41,13 @@ class ClusterChangeTest : public testing::PlacementFixture {
   }
 
   StatusOr<uint64_t> Change(cluster::ClusterChange change, Duration timeout = seconds(10)) {
-    return SyncCall<uint64_t>(
-        [&](auto done) { placement_->ChangeCluster(change, In(timeout), std::move(done)); });
+    return SyncCall<uint64_t>([&](auto done) {
+      placement_->ChangeCluster(change, DeadlineAfter(timeout), std::move(done));
+    });
   }
   cluster::ClusterStatus Status() {
     const auto status = SyncCall<cluster::ClusterStatus>(
-        [&](auto done) { placement_->GetStatus(In(seconds(10)), std::move(done)); });
+        [&](auto done) { placement_->GetStatus(DeadlineAfter(seconds(10)), std::move(done)); });
     EXPECT_TRUE(status.ok()) << status.status();
     return status.value_or(cluster::ClusterStatus());
   }
@@ -61,7 +62,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
         for (const cluster::ShardInfo& shard : collection.shards) {
           for (const cluster::ShardReplica& replica : shard.replicas) {
             if (replica.node != node) continue;
-            cluster::ReplicaReport report = LeaderOf(shard.id, replica.replica);
+            cluster::ReplicaReport report = LeaderReport(shard.id, replica.replica);
             report.is_leader = node == leader;
             report.conf_version = report.is_leader ? shard.epoch.conf_version : 0;
             report.stats.applied = LogIndex(report.is_leader ? 100 : 90);
@@ -111,7 +112,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
 using Nodes = std::vector<NodeId>;
 
 TEST_F(ClusterChangeTest, CollectionGainsReplicasWhenWorkersJoin) {
-  Created(Config("a", 1, 3));
+  CreateAndWait(Config("a", 1, 3));
   EXPECT_EQ(Members(), Nodes{NodeId(1)});
   const cluster::ClusterStatus status = Status();
   ASSERT_EQ(status.groups.size(), 2u);
@@ -127,7 +128,7 @@ TEST_F(ClusterChangeTest, CollectionGainsReplicasWhenWorkersJoin) {
 TEST_F(ClusterChangeTest, UnreachableWorkerIsReplaced) {
   const Nodes all{NodeId(1), Join(2), Join(3), Join(4)};
   ASSERT_TRUE(HeartbeatUntil(all, [] { return true; }));
-  Created(Config("a", 1, 3));
+  CreateAndWait(Config("a", 1, 3));
   const Nodes before = Members();
   const NodeId victim = before.back();
   Nodes rest = all;
@@ -142,7 +143,7 @@ TEST_F(ClusterChangeTest, UnreachableWorkerIsReplaced) {
 TEST_F(ClusterChangeTest, StatusShowsLeadersAndLag) {
   const Nodes all{NodeId(1), Join(2), Join(3)};
   SendHeartbeats(all, all[0]);
-  Created(Config("a", 1, 3));
+  CreateAndWait(Config("a", 1, 3));
   SendHeartbeats(all, all[0]);
   cluster::ClusterStatus status = Status();
   EXPECT_EQ(status.placement_leader, NodeId(1));
@@ -163,7 +164,7 @@ TEST_F(ClusterChangeTest, StatusShowsLeadersAndLag) {
 TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
   const Nodes all{NodeId(1), Join(2), Join(3)};
   SendHeartbeats(all, all[0]);
-  const ShardId shard = Created(Config("a", 1, 3)).shards[0].id;
+  const ShardId shard = CreateAndWait(Config("a", 1, 3)).shards[0].id;
   SendHeartbeats(all, all[0]);
   const auto late = Change(cluster::TransferLeadership{shard, all[1]}, milliseconds(300));
   EXPECT_EQ(ReasonOf(late.status()), Reason::kUnavailable);
@@ -185,7 +186,7 @@ TEST_F(ClusterChangeTest, LeadershipTransferRespondsOnCompletion) {
 TEST_F(ClusterChangeTest, DrainedWorkerIsEmptiedAndRemoved) {
   const Nodes all{NodeId(1), Join(2), Join(3), Join(4)};
   SendHeartbeats(all, all[0]);
-  Created(Config("a", 1, 3));
+  CreateAndWait(Config("a", 1, 3));
   const NodeId victim = Members().back();
   SendHeartbeats(all, all[0]);
   EXPECT_EQ(ReasonOf(Change(cluster::RemoveNode{victim}).status()), Reason::kInvalidArgument);
@@ -205,7 +206,7 @@ TEST_F(ClusterChangeTest, DrainedWorkerIsEmptiedAndRemoved) {
 TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {
   const Nodes all{NodeId(1), Join(2, "h:2"), Join(3, "h:3")};
   SendHeartbeats(all, all[0]);
-  Created(Config("a", 1, 3));
+  CreateAndWait(Config("a", 1, 3));
   SendHeartbeats(all, all[0]);
   cluster::RegisterRequest wiped = Worker(33, "h:3");
   const auto rejected = Register(wiped);
@@ -239,7 +240,7 @@ TEST_F(ClusterChangeTest, StartingWithWrongDirectoryDoesNotLoseData) {
 }
 
 TEST_F(ClusterChangeTest, InvalidAdminCommandsAreRejected) {
-  Created(Config("a", 1, 1));
+  CreateAndWait(Config("a", 1, 1));
   EXPECT_EQ(ReasonOf(Change(cluster::SetReplicationFactor{"zoo", 3}).status()),
             Reason::kCollectionNotFound);
   EXPECT_EQ(ReasonOf(Change(cluster::SetReplicationFactor{"a", 0}).status()),

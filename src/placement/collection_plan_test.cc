@@ -13,9 +13,9 @@
 namespace vectron::placement {
 namespace {
 
+using testing::ApplyOk;
 using testing::ClusterOf;
 using testing::Config;
-using testing::Must;
 
 constexpr TimePoint kNow{std::chrono::hours(1)};
 
@@ -97,9 +97,10 @@ TEST_F(CollectionPlanTest, FailsPermanentlyWhenAllWorkersAreDraining) {
 TEST_F(CollectionPlanTest, NewReplicasGoToLeastLoadedWorkers) {
   catalog_ = ClusterOf(4);
   const NodeId first(1);
-  Must({1, CreateCollection{Config("old"), {{first}, {first}, {first}, {NodeId(2)}, {NodeId(2)}}}},
-       &catalog_);
-  Must({1, SetNodeState{NodeId(4), cluster::NodeState::kDraining}}, &catalog_);
+  ApplyOk(
+      {1, CreateCollection{Config("old"), {{first}, {first}, {first}, {NodeId(2)}, {NodeId(2)}}}},
+      &catalog_);
+  ApplyOk({1, SetNodeState{NodeId(4), cluster::NodeState::kDraining}}, &catalog_);
   const auto plan = Plan(Config("a", 4, 1));
   ASSERT_TRUE(plan.ok());
   std::map<NodeId, size_t> load;

@@ -28,18 +28,19 @@ constexpr std::chrono::milliseconds kBusyPeriod{50};  // during a membership cha
 constexpr std::chrono::milliseconds kWakeupDelay{10};
 constexpr std::chrono::milliseconds kSchedulePeriod{1000};
 constexpr std::chrono::seconds kUpdateTimeout{5};
+// A longer gap between two leadership checks means that the process was suspended.
 constexpr std::chrono::seconds kPauseMin{2};
 // Bounds how long a placement membership change waits for replicas to catch up. They may be dead,
 // and the catalog may specify others by then.
 constexpr std::chrono::seconds kStepTimeout{3};
 constexpr std::chrono::milliseconds kStepDelay{200};  // after a failed step
-// A member without a leader for this long, which exceeds an election, expects no map updates.
+// A member without a leader for this long fails its map watchers. Longer than an election takes.
 constexpr std::chrono::seconds kLeaderlessMax{2};
 
 constexpr std::chrono::milliseconds kRetryDelay{20};
 // A new leader receives a heartbeat from every live node within this time.
 constexpr std::chrono::seconds kNewLeaderGracePeriod{3};
-// How long rebalancing leaves a shard alone after an operator has moved it.
+// How long a shard is exempt from rebalancing after an operator has moved it.
 constexpr std::chrono::hours kPinTime{1};
 constexpr std::chrono::minutes kTransferTimeMax{1};
 // How long a metadata change waits for the fence of a shard that has a leader.
@@ -104,8 +105,8 @@ const cluster::NodeInfo* FindAddressHolder(const cluster::RegisterRequest& reque
     const bool is_self =
         request.store == StoreId() ? info.node == request.node : info.store == request.store;
     // The node registered before store ids existed.
-    const bool is_adopted = info.store == StoreId() && info.node == request.node;
-    if (!is_self && !is_adopted) return &info;
+    const bool is_legacy_self = info.store == StoreId() && info.node == request.node;
+    if (!is_self && !is_legacy_self) return &info;
   }
   return nullptr;
 }
@@ -163,7 +164,7 @@ void Driver::AwaitReady() {
     const std::shared_ptr<Driver> self = weak.lock();
     if (self == nullptr) return;
     if (catalog.ok()) return self->OnReady();
-    // The read gives up while peers are unreachable, as they are after a change of address.
+    // The read fails while peers are unreachable, as they are after a change of address.
     self->timers_.RunAfter(kReadyRetryDelay, [weak] {
       if (const std::shared_ptr<Driver> driver = weak.lock()) driver->AwaitReady();
     });
@@ -194,14 +195,14 @@ void Driver::InitializeCluster() {
   const size_t member_count = InitialPlacementSize(options_.initial_members);
   InitCluster init_command{cluster_id_, options_.initial_members,
                            static_cast<uint32_t>(member_count)};
-  client_->Change(WithTimestamp(std::move(init_command)), Now() + kInitTimeout,
-                  [self = shared_from_this()](const StatusOr<CommandResult>& result) {
-                    self->initializing_ = false;  // allows a retry on failure
-                    if (!result.ok()) {
-                      VECTRON_LOG_WARN("placement: failed to initialize the cluster: {}",
-                                       result.status().ToString());
-                    }
-                  });
+  client_->Propose(WithTimestamp(std::move(init_command)), Now() + kInitTimeout,
+                   [self = shared_from_this()](const StatusOr<CommandResult>& result) {
+                     self->initializing_ = false;  // allows a retry on failure
+                     if (!result.ok()) {
+                       VECTRON_LOG_WARN("placement: failed to initialize the cluster: {}",
+                                        result.status().ToString());
+                     }
+                   });
 }
 
 void Driver::OnReady() {
@@ -262,7 +263,7 @@ void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
 // Calls from different threads are serialized. Otherwise a stale status could be processed after a
 // newer one and look like a leadership change, which would reset all liveness state.
 Status Driver::CheckLeader() {
-  MutexLock in_order(leadership_mutex_);
+  MutexLock leadership_lock(leadership_mutex_);
   const StatusOr<consensus::GroupStatus> group = environment_.host->GetStatus(kPlacementGroup);
   if (!group.ok()) return group.status();
   MutexLock lock(mutex_);
@@ -296,14 +297,14 @@ void Driver::WakeScheduler() {
 }
 
 void Driver::RunSchedulerIfCaughtUp() {
-  std::optional<Term> behind;
+  std::optional<Term> catch_up_term;
   {
     MutexLock lock(mutex_);
     if (!leadership_.has_value()) return;
-    if (!leadership_->has_caught_up) behind = leadership_->term;
+    if (!leadership_->has_caught_up) catch_up_term = leadership_->term;
   }
   // Decisions based on a stale catalog could undo newer ones.
-  if (behind.has_value()) return CatchUp(*behind);
+  if (catch_up_term.has_value()) return CatchUp(*catch_up_term);
   RunScheduler();
 }
 
@@ -408,13 +409,13 @@ void Driver::RunScheduler() {
     updating_ = false;
     return;
   }
-  client_->Change(
+  client_->Propose(
       WithTimestamp(std::move(update)), Now() + kUpdateTimeout,
       [self = shared_from_this(), map_version = catalog->map_version](
-          const StatusOr<CommandResult>& result) { self->OnUpdated(map_version, result); });
+          const StatusOr<CommandResult>& result) { self->OnReplicasUpdated(map_version, result); });
 }
 
-void Driver::OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& result) {
+void Driver::OnReplicasUpdated(uint64_t known_version, const StatusOr<CommandResult>& result) {
   updating_ = false;
   if (!result.ok()) {
     VECTRON_LOG_DEBUG("placement: replica update failed: {}", result.status().ToString());
@@ -440,7 +441,7 @@ void Driver::CompletePending() {
   for (const std::function<void()>& respond : completions) respond();
 }
 
-// Aborting a live change between two of its steps is harmless: it restarts.
+// This may also abort a running change between two of its steps, which is harmless: it restarts.
 void Driver::AbortAbandonedChanges() {
   AbortChanges abort;
   {
@@ -448,8 +449,8 @@ void Driver::AbortAbandonedChanges() {
     abort.fences = pending_.AbandonedFences(*machine_->Current());
   }
   if (abort.fences.empty() || aborting_.exchange(true)) return;
-  client_->Change(WithTimestamp(std::move(abort)), Now() + kUpdateTimeout,
-                  [self = shared_from_this()](const auto&) { self->aborting_ = false; });
+  client_->Propose(WithTimestamp(std::move(abort)), Now() + kUpdateTimeout,
+                   [self = shared_from_this()](const auto&) { self->aborting_ = false; });
 }
 
 void Driver::UpdateMetrics(bool is_leader) {
@@ -509,24 +510,24 @@ void Driver::PlanCreation(const std::shared_ptr<CreateCall>& call, const Catalog
     config.replication_factor = DefaultReplicationFactor(*catalog);
   }
   StatusOr<std::vector<std::vector<NodeId>>> placements;
-  bool is_early = Now() + kRetryDelay < call->deadline;
+  bool must_wait = Now() + kRetryDelay < call->deadline;
   {
     MutexLock lock(mutex_);
     const ClusterView view = MakeView(*catalog);
-    is_early = is_early && IsNewLeader() && !AreMostWorkersConfirmedAlive(view);
-    if (!is_early) placements = PlanCollection(config, view, scheduler_options_);
+    must_wait = must_wait && IsNewLeader() && !AreMostWorkersConfirmedAlive(view);
+    if (!must_wait) placements = PlanCollection(config, view, scheduler_options_);
   }
-  if (is_early) {
+  if (must_wait) {
     timers_.RunAfter(kRetryDelay, [self = shared_from_this(), call] { self->BeginCreation(call); });
     return;
   }
   if (!placements.ok()) return call->respond(placements.status());
   auto body = vectron::placement::CreateCollection{std::move(config), *std::move(placements),
                                                    call->settings.attributes};
-  client_->Change(WithTimestamp(std::move(body)), call->deadline,
-                  [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
-                    self->OnCreated(call, result);
-                  });
+  client_->Propose(WithTimestamp(std::move(body)), call->deadline,
+                   [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
+                     self->OnCreated(call, result);
+                   });
 }
 
 void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
@@ -537,7 +538,8 @@ void Driver::OnCreated(const std::shared_ptr<CreateCall>& call,
   }
   if (!result.ok()) return call->respond(result.status());
   auto respond = [call](StatusOr<cluster::CollectionInfo> info) {
-    // SHUTTING_DOWN would claim that nothing was done, and the retry would get COLLECTION_EXISTS.
+    // SHUTTING_DOWN would imply that the call had no effect, and the retry would get
+    // COLLECTION_EXISTS.
     if (ReasonOf(info.status()) == Reason::kShuttingDown) {
       info = MakeError(Reason::kOutcomeUnknown,
                        "the collection was created, but placement stopped before it was ready");
@@ -639,9 +641,10 @@ void Driver::ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const 
   }
   if (!admin_plan.ok()) {
     // The workers may not have reported to the new leader yet.
-    const bool may_change = ReasonOf(admin_plan.status()) == Reason::kUnavailable && is_new_leader;
-    return may_change ? RetryAdminCommand(call, admin_plan.status())
-                      : call->respond(admin_plan.status());
+    const bool is_retryable =
+        ReasonOf(admin_plan.status()) == Reason::kUnavailable && is_new_leader;
+    return is_retryable ? RetryAdminCommand(call, admin_plan.status())
+                        : call->respond(admin_plan.status());
   }
   if (!admin_plan->command.has_value())
     return OnAdminCommandApplied(call, admin_plan->pin, catalog.map_version);
@@ -703,7 +706,7 @@ void Driver::Register(cluster::RegisterRequest request, Deadline deadline,
     if (is_new && self->environment_.fetch_store_id && self->CheckLeader().ok()) {
       return self->VerifyAddress(call);
     }
-    self->Admit(call, **catalog);
+    self->CommitRegistration(call, **catalog);
   });
 }
 
@@ -712,10 +715,10 @@ void Driver::VerifyAddress(const std::shared_ptr<RegisterCall>& call) {
       call->request.addresses.internal, std::min(call->deadline, Now() + kVerifyAddressTimeout),
       [self = shared_from_this(), call](const StatusOr<StoreId>& store) {
         const CatalogPtr catalog = self->machine_->Current();
-        // If the address is taken, Admit produces a more specific error.
-        const bool is_known = FindAddressHolder(call->request, *catalog) != nullptr;
-        if (is_known || (store.ok() && *store == call->request.store)) {
-          return self->Admit(call, *catalog);
+        // If the address is taken, CommitRegistration produces a more specific error.
+        const bool is_address_taken = FindAddressHolder(call->request, *catalog) != nullptr;
+        if (is_address_taken || (store.ok() && *store == call->request.store)) {
+          return self->CommitRegistration(call, *catalog);
         }
         // Not retryable, because other placement members would get the same result.
         call->respond(
@@ -727,17 +730,17 @@ void Driver::VerifyAddress(const std::shared_ptr<RegisterCall>& call) {
       });
 }
 
-void Driver::Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog) {
+void Driver::CommitRegistration(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog) {
   const Status leader = CheckLeader();
   if (!leader.ok()) return call->respond(leader);
   const cluster::RegisterRequest& request = call->request;
   RegisterNode body{request.Node(), request.cluster_id};
   body.generation = request.generation;
   if (const cluster::NodeInfo* holder = FindAddressHolder(request, catalog)) {
-    const Status displaced = Displace(*holder, catalog, &body);
+    const Status displaced = TakeOverAddress(*holder, catalog, &body);
     if (!displaced.ok()) return call->respond(displaced);
   }
-  client_->Change(
+  client_->Propose(
       WithTimestamp(std::move(body)), call->deadline,
       [self = shared_from_this(), call](const StatusOr<CommandResult>& result) {
         if (!result.ok()) return call->respond(result.status());
@@ -750,8 +753,8 @@ void Driver::Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& cat
       });
 }
 
-Status Driver::Displace(const cluster::NodeInfo& holder, const Catalog& catalog,
-                        RegisterNode* command) {
+Status Driver::TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& catalog,
+                               RegisterNode* command) {
   MutexLock lock(mutex_);
   if (holder.node == options_.node || liveness_.IsAlive(holder.node, Now())) {
     const auto timeout = std::chrono::ceil<std::chrono::seconds>(options_.worker_alive_timeout);

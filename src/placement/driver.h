@@ -107,9 +107,9 @@ class Driver : public std::enable_shared_from_this<Driver> {
   bool ReconcileMembers(const consensus::GroupStatus& group);
   void ProposeMembershipChange(consensus::MembershipChange change);
   void RunScheduler();
-  void OnUpdated(uint64_t known_version, const StatusOr<CommandResult>& result);
+  void OnReplicasUpdated(uint64_t known_version, const StatusOr<CommandResult>& result);
   void CompletePending();
-  // Clears the marks that failed changes and earlier leaders left behind.
+  // Clears the `changing` flags left by failed changes and earlier leaders.
   void AbortAbandonedChanges();
   void UpdateMetrics(bool is_leader);
   ClusterView MakeView(const Catalog& catalog) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -132,11 +132,12 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void OnAdminCommandApplied(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
                              uint64_t map_version);
   // Admits a new node only if it is reachable at its advertised address. Otherwise it would be
-  // assigned replicas that can never be filled.
+  // assigned replicas that can never receive their data.
   void VerifyAddress(const std::shared_ptr<RegisterCall>& call);
-  void Admit(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog);
+  void CommitRegistration(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog);
   // Sets up `command` to take its address from `holder`. Fails if that node is alive.
-  Status Displace(const cluster::NodeInfo& holder, const Catalog& catalog, RegisterNode* command);
+  Status TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& catalog,
+                         RegisterNode* command);
 
   const PlacementOptions options_;
   const PlacementEnvironment environment_;

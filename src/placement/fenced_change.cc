@@ -33,12 +33,12 @@ void FencedChange::Start(const Catalog& catalog) {
   reconfigured_ = may_invalidate ? ReconfiguredBy(command_) : std::string();
   if (scopes.empty()) return Commit(FenceVersions());
   if (RaisedFences(scopes, catalog).ok()) return AwaitFences(std::move(scopes));
-  environment_.client->Change(
+  environment_.client->Propose(
       {command_.time_ms, RaiseFences{scopes}}, deadline_,
       [self = shared_from_this(), scopes](const StatusOr<CommandResult>& fence_result) {
         if (fence_result.ok()) return self->AwaitFences(scopes);
         if (!IsOutcomeUnknown(fence_result.status())) return self->respond_(fence_result.status());
-        // Only the fence is in doubt; the command was never proposed.
+        // Only the fence's outcome is unknown; the command was never proposed.
         self->respond_(MakeError(Reason::kUnavailable, "placement could not prepare the change"));
       });
 }
@@ -54,13 +54,13 @@ void FencedChange::AwaitFences(FenceScopes scopes) {
 }
 
 void FencedChange::Commit(FenceVersions fences) {
-  environment_.client->Change({command_.time_ms, command_.body, std::move(fences)}, deadline_,
-                              [self = shared_from_this()](const StatusOr<CommandResult>& result) {
-                                if (ReasonOf(result.status()) == Reason::kStaleEpoch)
-                                  return self->Restart();
-                                if (!result.ok()) return self->respond_(result.status());
-                                self->OnCommitted(*result);
-                              });
+  environment_.client->Propose({command_.time_ms, command_.body, std::move(fences)}, deadline_,
+                               [self = shared_from_this()](const StatusOr<CommandResult>& result) {
+                                 if (ReasonOf(result.status()) == Reason::kStaleEpoch)
+                                   return self->Restart();
+                                 if (!result.ok()) return self->respond_(result.status());
+                                 self->OnCommitted(*result);
+                               });
 }
 
 void FencedChange::OnCommitted(const CommandResult& result) {

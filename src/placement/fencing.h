@@ -15,7 +15,8 @@ namespace vectron::placement {
 enum class FenceMode { kAbort, kForce };
 
 // The collections whose cached metadata becomes wrong when `before` turns into `after`. New names
-// need no fence, because gateways never trust their cache about a missing name.
+// need no fence, because gateways always check with placement before reporting that a name does not
+// exist.
 FenceScopes RequiredFences(const Catalog& before, const Catalog& after);
 
 // The fence versions of the collections in `scopes`. STALE_EPOCH unless each of them is marked as

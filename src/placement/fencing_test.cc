@@ -14,16 +14,16 @@ class FencingTest : public ::testing::Test {
 
   FencingTest() {
     for (const char* name : {"blue", "green"}) {
-      testing::Must({1, CreateCollection{testing::Config(name), {{NodeId(1)}}}}, &catalog_);
+      testing::ApplyOk({1, CreateCollection{testing::Config(name), {{NodeId(1)}}}}, &catalog_);
     }
-    testing::Must({1, PointAliasAt("blue")}, &catalog_);
+    testing::ApplyOk({1, PointAliasAt("blue")}, &catalog_);
   }
 
   static ChangeAliases PointAliasAt(const std::string& name) { return {{{"live", name}}}; }
 
-  FenceScopes Needs(Body body) const {
+  FenceScopes FencesRequiredBy(Body body) const {
     Catalog changed = catalog_;
-    testing::Must({1, std::move(body)}, &changed);
+    testing::ApplyOk({1, std::move(body)}, &changed);
     return RequiredFences(catalog_, changed);
   }
   // Applies the command after a round trip through the log and checkpoint encodings.
@@ -46,12 +46,13 @@ class FencingTest : public ::testing::Test {
 
 TEST_F(FencingTest, OnlyChangesThatInvalidateCachesNeedFences) {
   const CollectionConfig& config = catalog_.collections.at("blue").config;
-  EXPECT_EQ(Needs(DropCollection{"blue"}), all_scopes_);
-  EXPECT_EQ(Needs(SetPayloadIndex{"blue", "f", PayloadIndex{}}), settings_);
-  EXPECT_EQ(Needs(ChangeSettings{{config}, {config, {"", R"({"enabled":true})"}}}), settings_);
-  EXPECT_EQ(Needs(PointAliasAt("green")), aliases_);
-  EXPECT_TRUE(Needs(ChangeAliases{{{"new", "blue"}}}).empty());
-  EXPECT_TRUE(Needs(SetReplicationFactor{"blue", 3}).empty());
+  EXPECT_EQ(FencesRequiredBy(DropCollection{"blue"}), all_scopes_);
+  EXPECT_EQ(FencesRequiredBy(SetPayloadIndex{"blue", "f", PayloadIndex{}}), settings_);
+  EXPECT_EQ(FencesRequiredBy(ChangeSettings{{config}, {config, {"", R"({"enabled":true})"}}}),
+            settings_);
+  EXPECT_EQ(FencesRequiredBy(PointAliasAt("green")), aliases_);
+  EXPECT_TRUE(FencesRequiredBy(ChangeAliases{{{"new", "blue"}}}).empty());
+  EXPECT_TRUE(FencesRequiredBy(SetReplicationFactor{"blue", 3}).empty());
 }
 
 TEST_F(FencingTest, FenceIsValidForOneChangeWithinItsScope) {
@@ -63,7 +64,7 @@ TEST_F(FencingTest, FenceIsValidForOneChangeWithinItsScope) {
   EXPECT_EQ(ReasonOf(Commit(PointAliasAt("blue"), fences)), Reason::kStaleEpoch);
 }
 
-TEST_F(FencingTest, ChangeOfSettingsFencesTheMarkedMap) {
+TEST_F(FencingTest, SettingsChangeAlsoFencesThePendingMap) {
   const SetPayloadIndex index{"blue", "f", PayloadIndex{}};
   EXPECT_EQ(ReasonOf(Commit(index, Raise(aliases_))), Reason::kStaleEpoch);
   const FenceVersions fences = Raise(settings_);
@@ -76,7 +77,7 @@ TEST_F(FencingTest, ChangeOfSettingsFencesTheMarkedMap) {
   EXPECT_TRUE(fence.Admits({catalog_.map_version}));
 }
 
-TEST_F(FencingTest, ShardWithoutAQuorumOfFreeDisksIsFencedByItsWorkers) {
+TEST_F(FencingTest, WorkersEnforceTheFenceWhenMostDisksAreFull) {
   cluster::ShardInfo shard;
   shard.fence = {7, 7};
   for (uint64_t id = 1; id <= 3; ++id) shard.replicas.push_back({ReplicaId(id), NodeId(id)});
@@ -104,16 +105,16 @@ TEST_F(FencingTest, LateCommandsOfAnAbortedChangeHaveNoEffect) {
 
 TEST_F(FencingTest, PublishingARestoreFencesOnlyTheCollectionThatItReplaces) {
   const std::string staging = MakeStagingName(1);
-  testing::Must({1, CreateCollection{testing::Config(staging), {{NodeId(1)}}}}, &catalog_);
+  testing::ApplyOk({1, CreateCollection{testing::Config(staging), {{NodeId(1)}}}}, &catalog_);
   const CollectionId id = catalog_.collections.at(staging).id;
-  EXPECT_TRUE(Needs(DropCollection{staging}).empty());
-  EXPECT_TRUE(Needs(PublishCollection{staging, id, "red"}).empty());
+  EXPECT_TRUE(FencesRequiredBy(DropCollection{staging}).empty());
+  EXPECT_TRUE(FencesRequiredBy(PublishCollection{staging, id, "red"}).empty());
   EXPECT_EQ(ReasonOf(Commit(PublishCollection{staging, id, "live"})), Reason::kInvalidArgument);
   PublishCollection publish{staging, id, "blue", {}, {"new", "green", "blue", "new"}};
   EXPECT_EQ(ReasonOf(Commit(publish)), Reason::kCollectionExists);
 
   publish.replace = true;
-  ASSERT_EQ(Needs(publish), all_scopes_);
+  ASSERT_EQ(FencesRequiredBy(publish), all_scopes_);
   ASSERT_EQ(Commit(publish, Raise(all_scopes_)), OkStatus());
   EXPECT_FALSE(catalog_.collections.contains(staging));
   EXPECT_EQ(catalog_.collections.at("blue").id, id);

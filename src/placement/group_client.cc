@@ -37,14 +37,14 @@ struct GroupClient::ReadCall {
   Responder<CatalogPtr> respond;
 };
 
-struct GroupClient::ChangeCall {
-  ChangeCall(const Command& change, Deadline until, Callback<CommandResult> done)
+struct GroupClient::ProposeCall {
+  ProposeCall(const Command& change, Deadline until, Callback<CommandResult> done)
       : command(EncodeCommand(change)),
         space_use(SpaceUseOf(change)),
         deadline(until),
         respond(std::move(done)) {}
   // Handles a call that is destroyed between two attempts.
-  ~ChangeCall() {
+  ~ProposeCall() {
     if (maybe_applied && respond.pending()) respond(OutcomeUnknown("placement is shutting down"));
   }
 
@@ -107,8 +107,8 @@ void GroupClient::TryRead(const std::shared_ptr<ReadCall>& call) {
       });
 }
 
-void GroupClient::Change(const Command& command, Deadline deadline, Callback<CommandResult> done) {
-  auto call = std::make_shared<ChangeCall>(command, deadline, std::move(done));
+void GroupClient::Propose(const Command& command, Deadline deadline, Callback<CommandResult> done) {
+  auto call = std::make_shared<ProposeCall>(command, deadline, std::move(done));
   call->start = environment_.clock->Now();
   // An undecodable entry would stop every replica.
   const Status decodable = DecodeCommand(call->command).status();
@@ -118,10 +118,10 @@ void GroupClient::Change(const Command& command, Deadline deadline, Callback<Com
     call->session = {session_, next_sequence_++, 0};
     outstanding_.insert(call->session.sequence);
   }
-  TryChange(call);
+  TryPropose(call);
 }
 
-void GroupClient::TryChange(const std::shared_ptr<ChangeCall>& call) {
+void GroupClient::TryPropose(const std::shared_ptr<ProposeCall>& call) {
   if (stopped_) return Finish(call, ShuttingDown());
   {
     MutexLock lock(mutex_);
@@ -134,7 +134,7 @@ void GroupClient::TryChange(const std::shared_ptr<ChangeCall>& call) {
       });
 }
 
-void GroupClient::OnProposed(const std::shared_ptr<ChangeCall>& call,
+void GroupClient::OnProposed(const std::shared_ptr<ProposeCall>& call,
                              const StatusOr<consensus::Applied>& applied) {
   if (applied.ok()) return Finish(call, DecodeResult(applied->result));
   const Status& status = applied.status();
@@ -142,24 +142,24 @@ void GroupClient::OnProposed(const std::shared_ptr<ChangeCall>& call,
   const bool in_time = HasTimeToRetry(call->start, call->deadline);
   if (IsTransient(status) && in_time) {
     environment_.timers->RunAfter(kProposalRetryDelay,
-                                  [self = shared_from_this(), call] { self->TryChange(call); });
+                                  [self = shared_from_this(), call] { self->TryPropose(call); });
     return;
   }
   Finish(call, status);
 }
 
-void GroupClient::Finish(const std::shared_ptr<ChangeCall>& call, StatusOr<CommandResult> result) {
+void GroupClient::Finish(const std::shared_ptr<ProposeCall>& call, StatusOr<CommandResult> result) {
   {
     MutexLock lock(mutex_);
     outstanding_.erase(call->session.sequence);
   }
   const Reason reason = result.ok() ? Reason::kNone : ReasonOf(result.status());
-  const bool not_done = reason == Reason::kNotLeader || reason == Reason::kUnavailable ||
-                        reason == Reason::kOverloaded || reason == Reason::kDiskFull ||
-                        reason == Reason::kMemoryFull || reason == Reason::kShuttingDown ||
-                        reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat;
+  const bool had_no_effect = reason == Reason::kNotLeader || reason == Reason::kUnavailable ||
+                             reason == Reason::kOverloaded || reason == Reason::kDiskFull ||
+                             reason == Reason::kMemoryFull || reason == Reason::kShuttingDown ||
+                             reason == Reason::kCorruption || reason == Reason::kIncompatibleFormat;
   // The last attempt had no effect, but an earlier one may have been applied.
-  if (call->maybe_applied && not_done) {
+  if (call->maybe_applied && had_no_effect) {
     result = OutcomeUnknown(std::string(result.status().message()));
   }
   call->respond(std::move(result));

@@ -39,24 +39,24 @@ class GroupClient : public std::enable_shared_from_this<GroupClient> {
 
   // Proposes `command`. Fails with an error of ApplyCommand, with OUTCOME_UNKNOWN, or, if nothing
   // was applied, with NOT_LEADER (with a hint), OVERLOADED, DISK_FULL or UNAVAILABLE.
-  void Change(const Command& command, Deadline deadline, Callback<CommandResult> done);
+  void Propose(const Command& command, Deadline deadline, Callback<CommandResult> done);
 
   // Fails calls that are waiting to retry, and all future calls, with SHUTTING_DOWN.
   void Stop() { stopped_ = true; }
 
  private:
   struct ReadCall;
-  struct ChangeCall;
+  struct ProposeCall;
 
   void TryRead(const std::shared_ptr<ReadCall>& call);
-  void TryChange(const std::shared_ptr<ChangeCall>& call);
-  void OnProposed(const std::shared_ptr<ChangeCall>& call,
+  void TryPropose(const std::shared_ptr<ProposeCall>& call);
+  void OnProposed(const std::shared_ptr<ProposeCall>& call,
                   const StatusOr<consensus::Applied>& applied);
   // Whether a retry on this member may succeed soon.
   bool IsTransient(const Status& status) const;
   // Whether a call that began at `start` has time for another attempt on this member.
   bool HasTimeToRetry(TimePoint start, Deadline deadline) const;
-  void Finish(const std::shared_ptr<ChangeCall>& call, StatusOr<CommandResult> result);
+  void Finish(const std::shared_ptr<ProposeCall>& call, StatusOr<CommandResult> result);
 
   const Environment environment_;
   const uint64_t session_;

@@ -39,7 +39,7 @@ TEST_F(LivenessTest, NodeWithoutHeartbeatsIsDeadAfterTimeout) {
 }
 
 TEST_F(LivenessTest, OwnPauseDoesNotCountAgainstNodes) {
-  liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "damaged")}), kStart);
+  liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "corrupt")}), kStart);
   liveness_.OnPause(seconds(60));
   EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(61)));
   EXPECT_EQ(liveness_.FailedFor(kShard, {ReplicaId(1), kNode}, kStart + seconds(61)), seconds(1));

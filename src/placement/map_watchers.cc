@@ -30,19 +30,19 @@ void MapWatchers::Publish(const cluster::ClusterMapPtr& map) {
 
 void MapWatchers::Watch(uint64_t known_version, Deadline deadline,
                         Callback<cluster::ClusterMapPtr> done) {
-  StatusOr<cluster::ClusterMapPtr> now = cluster::ClusterMapPtr();
+  StatusOr<cluster::ClusterMapPtr> result = cluster::ClusterMapPtr();
   {
     MutexLock lock(mutex_);
     if (closed_) {
-      now = MakeError(Reason::kShuttingDown, "placement is shutting down");
+      result = MakeError(Reason::kShuttingDown, "placement is shutting down");
     } else if (map_ != nullptr && map_->version > known_version) {
-      now = map_;
+      result = map_;
     } else if (!error_.ok()) {
-      now = error_;
+      result = error_;
     } else if (waiters_.size() >= count_max_) {
-      now = MakeError(Reason::kOverloaded,
-                      fmt::format("too many cluster map watchers (the limit is {})", count_max_),
-                      {{"retry_after_ms", "1000"}});
+      result = MakeError(Reason::kOverloaded,
+                         fmt::format("too many cluster map watchers (the limit is {})", count_max_),
+                         {{"retry_after_ms", "1000"}});
     } else {
       const uint64_t id = next_id_++;
       const auto timer =
@@ -51,7 +51,7 @@ void MapWatchers::Watch(uint64_t known_version, Deadline deadline,
       return;
     }
   }
-  done(std::move(now));
+  done(std::move(result));
 }
 
 void MapWatchers::Expire(uint64_t id) {

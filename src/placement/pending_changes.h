@@ -25,9 +25,10 @@ class PendingChanges {
   void AddCreation(std::string name, CollectionId id, Deadline deadline,
                    Callback<cluster::CollectionInfo> done);
   // Waits until every shard of the collections enforces its fence, then responds with the fence
-  // versions. Fails with STALE_EPOCH if a collection loses its mark, and with FenceFailed at
-  // `deadline`, or after `leaderless_deadline` if an outstanding shard has no leader. With kForce,
-  // it responds at that point as if the fences were enforced. The scope kNone needs no mark.
+  // versions. Fails with STALE_EPOCH if a collection's `changing` flag is cleared, and with
+  // FenceFailed at `deadline`, or after `leaderless_deadline` if an outstanding shard has no
+  // leader. With kForce, it responds at that point as if the fences were enforced. The scope kNone
+  // does not require the flag.
   void AddFences(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
                  Deadline deadline, Callback<FenceVersions> done);
   // Collections that are marked as changing although no change waits for them.

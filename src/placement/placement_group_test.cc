@@ -350,13 +350,13 @@ TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
   EXPECT_TRUE(rejects_watch(removed));
 
   const NodeId leader = Leader();
-  const NodeId cut_off(6 - removed.value() - leader.value());
-  network_.Isolate(cut_off, true);
-  EXPECT_TRUE(rejects_watch(cut_off));
-  network_.Isolate(cut_off, false);
+  const NodeId partitioned(6 - removed.value() - leader.value());
+  network_.Isolate(partitioned, true);
+  EXPECT_TRUE(rejects_watch(partitioned));
+  network_.Isolate(partitioned, false);
   EXPECT_TRUE(WaitUntil([&] {
     const auto map = SyncCall<cluster::ClusterMapPtr>([&](auto done) {
-      At(cut_off).WatchMap(UINT64_MAX, DeadlineIn(milliseconds(100)), std::move(done));
+      At(partitioned).WatchMap(UINT64_MAX, DeadlineIn(milliseconds(100)), std::move(done));
     });
     return map.ok();
   }));

@@ -16,9 +16,9 @@ using consensus::FakeHost;
 using std::chrono::milliseconds;
 using std::chrono::seconds;
 using testing::Config;
-using testing::In;
-using testing::LeaderOf;
-using testing::RequestOf;
+using testing::DeadlineAfter;
+using testing::LeaderReport;
+using testing::MakeRegisterRequest;
 
 // A host that can delay a GetStatus result until it is stale.
 class SlowHost : public FakeHost {
@@ -63,11 +63,11 @@ class PlacementTest : public testing::PlacementFixture {
 };
 
 TEST_F(PlacementTest, CreateRespondsOnceEveryShardHasALeader) {
-  ASSERT_EQ(Register(RequestOf(1))->node, NodeId(1));
+  ASSERT_EQ(Register(MakeRegisterRequest(1))->node, NodeId(1));
   auto created = StartCreate(Config("a", 2));
   EXPECT_EQ(created.wait_for(milliseconds(50)), std::future_status::timeout);
   const auto shards = Map()->collections.at("a").shards;
-  ASSERT_TRUE(Heartbeat({NodeId(1), 1, {LeaderOf(shards[0].id, ReplicaId(1))}}).ok());
+  ASSERT_TRUE(Heartbeat({NodeId(1), 1, {LeaderReport(shards[0].id, ReplicaId(1))}}).ok());
   EXPECT_EQ(created.wait_for(milliseconds(50)), std::future_status::timeout);
   HeartbeatAsLeader(NodeId(1));
   const auto info = created.get();
@@ -77,7 +77,7 @@ TEST_F(PlacementTest, CreateRespondsOnceEveryShardHasALeader) {
 }
 
 TEST_F(PlacementTest, CreateTimeoutReportsThatCollectionExists) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   const auto info = Create(Config("a"), milliseconds(100));
   EXPECT_EQ(ReasonOf(info.status()), Reason::kOutcomeUnknown);
   EXPECT_NE(std::string(info.status().message()).find("was created, but is not ready"),
@@ -86,7 +86,7 @@ TEST_F(PlacementTest, CreateTimeoutReportsThatCollectionExists) {
 }
 
 TEST_F(PlacementTest, RejectsInvalidCreations) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   EXPECT_EQ(ReasonOf(Create(Config("../x")).status()), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Create(Config("")).status()), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Create(Config(std::string(256, 'a'))).status()), Reason::kLimitExceeded);
@@ -94,7 +94,7 @@ TEST_F(PlacementTest, RejectsInvalidCreations) {
   flat.vectors[0].dimension = 0;
   EXPECT_EQ(ReasonOf(Create(flat).status()), Reason::kLimitExceeded);
 
-  Created(Config("a"));
+  CreateAndWait(Config("a"));
   EXPECT_NE(Create(Config("a")).status().message().find("the same settings"),
             absl::string_view::npos);
   const auto other = Create(Config("a", 7));
@@ -104,17 +104,17 @@ TEST_F(PlacementTest, RejectsInvalidCreations) {
 }
 
 TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
-  EXPECT_EQ(Created(Config("one", 1, 0)).config.replication_factor, 1u);
-  const cluster::CollectionInfo wide = Created(Config("wide", 1, 3));
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
+  EXPECT_EQ(CreateAndWait(Config("one", 1, 0)).config.replication_factor, 1u);
+  const cluster::CollectionInfo wide = CreateAndWait(Config("wide", 1, 3));
   EXPECT_EQ(wide.config.replication_factor, 3u)
       << "the factor is reached once there are enough workers";
   EXPECT_EQ(wide.shards[0].replicas.size(), 1u);
-  ASSERT_TRUE(Register(RequestOf(0)).ok());
-  cluster::RegisterRequest third = RequestOf(0);
+  ASSERT_TRUE(Register(MakeRegisterRequest(0)).ok());
+  cluster::RegisterRequest third = MakeRegisterRequest(0);
   third.store = StoreId(78);
   ASSERT_TRUE(Register(third).ok());
-  const cluster::CollectionInfo three = Created(Config("three", 1, 0));
+  const cluster::CollectionInfo three = CreateAndWait(Config("three", 1, 0));
   EXPECT_EQ(three.config.replication_factor, 3u);
   EXPECT_EQ(three.shards[0].replicas.size(), 3u);
   ASSERT_TRUE(Submit(cluster::DrainNode{NodeId(3)}).ok());
@@ -124,22 +124,24 @@ TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
 
 TEST_F(PlacementTest, RejectsInvalidRegistrations) {
   Map();  // wait until the member has caught up
-  EXPECT_EQ(ReasonOf(Register(RequestOf(1, "", std::string(400, 'h'), {})).status()),
+  EXPECT_EQ(ReasonOf(Register(MakeRegisterRequest(1, "", std::string(400, 'h'), {})).status()),
             Reason::kLimitExceeded);
-  EXPECT_EQ(ReasonOf(Register(RequestOf(1, "", "", {{"a", "1"}, {"a", "2"}})).status()),
+  EXPECT_EQ(ReasonOf(Register(MakeRegisterRequest(1, "", "", {{"a", "1"}, {"a", "2"}})).status()),
             Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Register(RequestOf(1, "", "", {{"", "1"}})).status()),
+  EXPECT_EQ(ReasonOf(Register(MakeRegisterRequest(1, "", "", {{"", "1"}})).status()),
             Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Register(RequestOf(9, "", "", {})).status()), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Register(RequestOf(1, "another", "", {})).status()), Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(Register(MakeRegisterRequest(9, "", "", {})).status()),
+            Reason::kInvalidArgument);
+  EXPECT_EQ(ReasonOf(Register(MakeRegisterRequest(1, "another", "", {})).status()),
+            Reason::kInvalidArgument);
   Reason heartbeat = Reason::kUnavailable;  // until the driver is ready
   while (heartbeat == Reason::kUnavailable) {
     heartbeat = ReasonOf(Heartbeat({NodeId(5), 0, {}}).status());
   }
   EXPECT_EQ(heartbeat, Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonOf(Register(RequestOf(0, "", "", {{"zone\xff", "\xfe"}})).status()),
+  EXPECT_EQ(ReasonOf(Register(MakeRegisterRequest(0, "", "", {{"zone\xff", "\xfe"}})).status()),
             Reason::kInvalidArgument);
-  EXPECT_EQ(Register(RequestOf(0, "", "", {{"zone", "zürich"}}))->node, NodeId(2));
+  EXPECT_EQ(Register(MakeRegisterRequest(0, "", "", {{"zone", "zürich"}}))->node, NodeId(2));
 }
 
 TEST_F(PlacementTest, AdmitsOnlyReachableNewNodes) {
@@ -151,7 +153,7 @@ TEST_F(PlacementTest, AdmitsOnlyReachableNewNodes) {
   };
   StartProcess();
   const auto message = [&](const std::string& address) {
-    return std::string(Register(RequestOf(0, "", address)).status().message());
+    return std::string(Register(MakeRegisterRequest(0, "", address)).status().message());
   };
   EXPECT_EQ(message("db1:6335"),
             "placement (node 1) cannot reach this node at db1:6335: connection refused. Set "
@@ -159,13 +161,13 @@ TEST_F(PlacementTest, AdmitsOnlyReachableNewNodes) {
   EXPECT_NE(message("db3:6335").find("a different node responds at that address"),
             std::string::npos);
   EXPECT_EQ(Map()->nodes.size(), 1u);
-  EXPECT_EQ(Register(RequestOf(0, "", "db2:6335"))->node, NodeId(2));
+  EXPECT_EQ(Register(MakeRegisterRequest(0, "", "db2:6335"))->node, NodeId(2));
   // A known node is admitted without the check, because other nodes may be waiting for it.
-  EXPECT_TRUE(Register(RequestOf(1, "", "db1:6335")).ok());
+  EXPECT_TRUE(Register(MakeRegisterRequest(1, "", "db1:6335")).ok());
 }
 
 TEST_F(PlacementTest, CreateFailsAsSoonAsAShardCannotOpen) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   auto created = StartCreate(Config("a", 1), seconds(600));
   const cluster::ShardInfo shard = Map()->collections.at("a").shards[0];
   cluster::ReplicaReport failed;
@@ -178,9 +180,9 @@ TEST_F(PlacementTest, CreateFailsAsSoonAsAShardCannotOpen) {
 }
 
 TEST_F(PlacementTest, DropBecomesVisibleOnlyAfterItsFence) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   EXPECT_EQ(*Drop("a"), false);
-  Created(Config("a"));
+  CreateAndWait(Config("a"));
   auto dropped = std::async(std::launch::async, [&] { return Drop("a"); });
   while (Map()->collections.at("a").changing == FenceScope::kNone) std::this_thread::yield();
   ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());  // the map alone is not enough
@@ -194,7 +196,7 @@ TEST_F(PlacementTest, DropWithoutAQuorumNeedsForce) {
   options_.fence_timeout = milliseconds(1);
   Crash();
   StartProcess();
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   auto created = StartCreate(Config("a"));  // never gets a leader
   EXPECT_TRUE(IsFenceFailure(Drop("a").status()));
   EXPECT_TRUE(Map()->collections.contains("a"));
@@ -202,18 +204,18 @@ TEST_F(PlacementTest, DropWithoutAQuorumNeedsForce) {
   EXPECT_EQ(ReasonOf(created.get().status()), Reason::kCollectionNotFound);
 }
 
-TEST_F(PlacementTest, AliasLeavesACollectionWithoutAQuorumOnlyByForce) {
+TEST_F(PlacementTest, RemovingAnAliasWithoutAQuorumNeedsForce) {
   options_.fence_timeout = milliseconds(1);
   Crash();
   StartProcess();
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   auto created = StartCreate(Config("a"));  // never gets a leader
   const std::vector<cluster::AliasChange> create = {{"live", "a"}};
   const std::vector<cluster::AliasChange> remove = {{"live", ""}};
   ASSERT_TRUE(Submit(cluster::ChangeAliases{create}).ok());
   EXPECT_TRUE(IsFenceFailure(Submit(cluster::ChangeAliases{remove}).status()));
   EXPECT_EQ(ReasonOf(Submit(cluster::ForceChangeAliases{remove}).status()), Reason::kUnsupported);
-  cluster::RegisterRequest upgraded = RequestOf(1);
+  cluster::RegisterRequest upgraded = MakeRegisterRequest(1);
   upgraded.versions = kSupportedVersions;
   ASSERT_TRUE(Register(upgraded).ok());
   EXPECT_TRUE(Submit(cluster::ForceChangeAliases{remove}).ok());
@@ -224,19 +226,20 @@ TEST_F(PlacementTest, AliasLeavesACollectionWithoutAQuorumOnlyByForce) {
 }
 
 TEST_F(PlacementTest, ChangeOfSettingsAndItsRetryWaitForTheSecondFence) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
-  const CollectionConfig config = Created(Config("a", 1)).config;
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
+  const CollectionConfig config = CreateAndWait(Config("a", 1)).config;
   const cluster::ChangeSettings change{{config}, {config, {R"({"k":1})", ""}}};
   auto changed = std::async(std::launch::async, [&] { return Submit(change); });
   for (;;) {  // Confirms only the first fence.
     const cluster::CollectionInfo info = Map()->collections.at("a");
     if (!info.attributes.metadata.empty()) break;
-    cluster::ReplicaReport report = LeaderOf(info.shards[0].id, info.shards[0].replicas[0].replica);
+    cluster::ReplicaReport report =
+        LeaderReport(info.shards[0].id, info.shards[0].replicas[0].replica);
     report.fence_version = info.fence_version();
     ASSERT_TRUE(Heartbeat({NodeId(1), 0, {report}}).ok());
   }
   const auto retried = SyncCall<uint64_t>([&](auto done) {
-    placement_->ChangeCluster(change, In(milliseconds(100)), std::move(done));
+    placement_->ChangeCluster(change, DeadlineAfter(milliseconds(100)), std::move(done));
   });
   EXPECT_EQ(ReasonOf(retried.status()), Reason::kOutcomeUnknown);
   EXPECT_EQ(changed.wait_for(milliseconds(0)), std::future_status::timeout);
@@ -245,14 +248,14 @@ TEST_F(PlacementTest, ChangeOfSettingsAndItsRetryWaitForTheSecondFence) {
 }
 
 TEST_F(PlacementTest, ANewLeaderAbortsAnInterruptedChange) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
-  Created(Config("a"));
-  placement_->DropCollection("a", In(seconds(60)),
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
+  CreateAndWait(Config("a"));
+  placement_->DropCollection("a", DeadlineAfter(seconds(60)),
                              [](auto dropped) { EXPECT_FALSE(dropped.ok()); });
   while (Map()->collections.at("a").changing == FenceScope::kNone) std::this_thread::yield();
   Crash();
   StartProcess();
-  const Deadline deadline = In(seconds(30));
+  const Deadline deadline = DeadlineAfter(seconds(30));
   while (Map()->collections.at("a").changing != FenceScope::kNone) {
     ASSERT_LT(SystemClock().Now(), deadline);
     std::this_thread::yield();
@@ -266,7 +269,7 @@ TEST_F(PlacementTest, ConcurrentCreatesAndDropsAreConsistent) {
   options_.fence_timeout = milliseconds(1);
   Crash();
   StartProcess();
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   std::atomic<int> balance[3] = {};
   std::vector<std::future<void>> threads;
   for (int t = 0; t < 4; ++t) {
@@ -297,7 +300,7 @@ TEST_F(PlacementTest, ConcurrentCreatesAndDropsAreConsistent) {
 }
 
 TEST_F(PlacementTest, RejectsANodeThatDoesNotSupportTheClusterVersion) {
-  cluster::RegisterRequest request = RequestOf(1);
+  cluster::RegisterRequest request = MakeRegisterRequest(1);
   request.versions = {1, 2};
   ASSERT_TRUE(Register(request).ok());
   placement_->Stop();  // writes a checkpoint
@@ -313,9 +316,9 @@ TEST_F(PlacementTest, RejectsANodeThatDoesNotSupportTheClusterVersion) {
 }
 
 TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
-  ASSERT_TRUE(Register(RequestOf(1, "", "h:1", {{"zone", "a"}})).ok());
-  Created(Config("kept", 3));
-  Created(Config("dropped", 1));
+  ASSERT_TRUE(Register(MakeRegisterRequest(1, "", "h:1", {{"zone", "a"}})).ok());
+  CreateAndWait(Config("kept", 3));
+  CreateAndWait(Config("dropped", 1));
   ASSERT_EQ(*WithFences([&] { return Drop("dropped"); }), true);
   const auto indexed = WithFences([&] {
     return Submit(
@@ -338,13 +341,14 @@ TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
     EXPECT_EQ(after->nodes, before->nodes);
     EXPECT_EQ(after->collections, before->collections);
     // The restarted member accepts new commands.
-    EXPECT_EQ(Register(RequestOf(1, before->cluster_id, "h:1", {{"zone", "a"}}))->node, NodeId(1));
+    EXPECT_EQ(Register(MakeRegisterRequest(1, before->cluster_id, "h:1", {{"zone", "a"}}))->node,
+              NodeId(1));
   }
-  EXPECT_EQ(Register(RequestOf(0))->node, NodeId(2));
+  EXPECT_EQ(Register(MakeRegisterRequest(0))->node, NodeId(2));
 }
 
 TEST_F(PlacementTest, ChangesWithUnknownOutcomeAreAppliedOnce) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   const uint64_t version = Map()->version;
   const Status unknown = MakeError(Reason::kOutcomeUnknown, "lost");
   const Status unavailable = MakeError(Reason::kUnavailable, "no leader");
@@ -354,12 +358,12 @@ TEST_F(PlacementTest, ChangesWithUnknownOutcomeAreAppliedOnce) {
   EXPECT_NE(info.status().message().find("was created"), absl::string_view::npos) << info.status();
   EXPECT_EQ(Map()->version, version + 1);
   host_->FailProposals(kPlacementGroup, {unknown});
-  EXPECT_EQ(Register(RequestOf(0))->node, NodeId(2));
+  EXPECT_EQ(Register(MakeRegisterRequest(0))->node, NodeId(2));
   EXPECT_EQ(Map()->nodes.size(), 2u);
 }
 
 TEST_F(PlacementTest, UnknownOutcomeIsNotReportedAsFailure) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   host_->FailProposals(kPlacementGroup, {MakeError(Reason::kOutcomeUnknown, "lost"),
                                          NotLeader(kPlacementGroup, NodeId(7))});
   EXPECT_EQ(ReasonOf(Create(Config("a")).status()), Reason::kOutcomeUnknown);
@@ -371,10 +375,10 @@ TEST_F(PlacementTest, UnknownOutcomeIsNotReportedAsFailure) {
 }
 
 TEST_F(PlacementTest, CallsWaitForALeaderUntilTheDeadline) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   host_->SetLeading(kPlacementGroup, false);
   const auto map = SyncCall<cluster::ClusterMapPtr>(
-      [&](auto done) { placement_->GetMap(In(milliseconds(100)), std::move(done)); });
+      [&](auto done) { placement_->GetMap(DeadlineAfter(milliseconds(100)), std::move(done)); });
   EXPECT_EQ(ReasonOf(map.status()), Reason::kUnavailable);
   EXPECT_EQ(ReasonOf(Heartbeat({NodeId(1), 0, {}}).status()), Reason::kNotLeader);
   auto created = StartCreate(Config("a"));
@@ -411,30 +415,31 @@ class PartitionedStartTest : public testing::PlacementFixture {
 
 TEST_F(PartitionedStartTest, MemberServesWatchesOnceItHasALeader) {
   const auto map = SyncCall<cluster::ClusterMapPtr>(
-      [&](auto done) { placement_->WatchMap(0, In(seconds(10)), std::move(done)); });
+      [&](auto done) { placement_->WatchMap(0, DeadlineAfter(seconds(10)), std::move(done)); });
   EXPECT_EQ(map.status(), OkStatus());
 }
 
 TEST_F(PlacementTest, ReadsWorkWithoutTheFastPath) {
   host_->DisableFastReads();
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
-  Created(Config("a"));
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
+  CreateAndWait(Config("a"));
   EXPECT_TRUE(Map()->collections.contains("a"));
 }
 
 TEST_F(PlacementTest, WatchersSeeEveryChangeAndAreBounded) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   const uint64_t version = Map()->version;
   const auto watch = [&](uint64_t known_version, Duration timeout) {
-    return SyncCall<cluster::ClusterMapPtr>(
-        [&](auto done) { placement_->WatchMap(known_version, In(timeout), std::move(done)); });
+    return SyncCall<cluster::ClusterMapPtr>([&](auto done) {
+      placement_->WatchMap(known_version, DeadlineAfter(timeout), std::move(done));
+    });
   };
   EXPECT_EQ((*watch(0, seconds(10)))->version, version);
   // At the deadline, the watcher gets the current map.
   EXPECT_EQ((*watch(version, milliseconds(30)))->version, version);
   auto waiting = std::async(std::launch::async, [&] { return watch(version, seconds(10)); });
   EXPECT_EQ(waiting.wait_for(milliseconds(30)), std::future_status::timeout);
-  Created(Config("a"));
+  CreateAndWait(Config("a"));
   EXPECT_TRUE((*waiting.get())->collections.contains("a"));
 
   options_.watcher_count_max = 2;
@@ -444,7 +449,7 @@ TEST_F(PlacementTest, WatchersSeeEveryChangeAndAreBounded) {
   std::vector<std::shared_ptr<std::promise<Status>>> watchers;
   for (int i = 0; i < 3; ++i) {
     auto promise = watchers.emplace_back(std::make_shared<std::promise<Status>>());
-    placement_->WatchMap(known_version, In(seconds(10)),
+    placement_->WatchMap(known_version, DeadlineAfter(seconds(10)),
                          [promise](const auto& map) { promise->set_value(map.status()); });
   }
   EXPECT_EQ(ReasonOf(watchers[2]->get_future().get()), Reason::kOverloaded);
@@ -455,7 +460,7 @@ TEST_F(PlacementTest, WatchersSeeEveryChangeAndAreBounded) {
 }
 
 TEST_F(PlacementTest, StopFailsPendingCalls) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   auto created = StartCreate(Config("a"));
   placement_->Stop();
   EXPECT_EQ(ReasonOf(created.get().status()), Reason::kOutcomeUnknown);
@@ -464,10 +469,10 @@ TEST_F(PlacementTest, StopFailsPendingCalls) {
 }
 
 TEST_F(PlacementTest, StatusShowsWorkersAndTheirReports) {
-  ASSERT_TRUE(Register(RequestOf(1, "", "h:1", {})).ok());
-  Created(Config("a", 3));
+  ASSERT_TRUE(Register(MakeRegisterRequest(1, "", "h:1", {})).ok());
+  CreateAndWait(Config("a", 3));
   const auto status = SyncCall<cluster::ClusterStatus>(
-      [&](auto done) { placement_->GetStatus(In(seconds(5)), std::move(done)); });
+      [&](auto done) { placement_->GetStatus(DeadlineAfter(seconds(5)), std::move(done)); });
   ASSERT_TRUE(status.ok());
   EXPECT_EQ(status->placement_leader, NodeId(1));
   ASSERT_EQ(status->nodes.size(), 1u);
@@ -480,8 +485,8 @@ TEST_F(PlacementTest, StatusShowsWorkersAndTheirReports) {
 // Maintenance and heartbeats both check leadership. A stale result from before the election must
 // not reset the liveness recorded in the new term.
 TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
-  ASSERT_TRUE(Register(RequestOf(1, "", "h:1", {})).ok());
-  Created(Config("a", 3));
+  ASSERT_TRUE(Register(MakeRegisterRequest(1, "", "h:1", {})).ok());
+  CreateAndWait(Config("a", 3));
   host_->SetLeading(kPlacementGroup, false);
   slow_host().HoldNextResponse();  // maintenance now holds a status without a leader
   host_->SetLeading(kPlacementGroup, true);
@@ -494,7 +499,7 @@ TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
   // Check across the rest of that maintenance round and the following ones.
   for (int round = 0; round < 5; ++round) {
     const auto status = SyncCall<cluster::ClusterStatus>(
-        [&](auto done) { placement_->GetStatus(In(seconds(5)), std::move(done)); });
+        [&](auto done) { placement_->GetStatus(DeadlineAfter(seconds(5)), std::move(done)); });
     ASSERT_TRUE(status.ok()) << status.status();
     EXPECT_EQ(status->nodes[0].replicas.size(), 3u);
     Mutex mutex;
@@ -505,7 +510,7 @@ TEST_F(PlacementTest, StaleLeadershipStatusDoesNotDiscardHeartbeat) {
 }
 
 TEST_F(PlacementTest, CorruptCheckpointFailsStart) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   placement_->Stop();
   Crash();
   auto content = *ReadWholeFile(dir_ + "/catalog");
@@ -520,7 +525,7 @@ TEST_F(PlacementTest, CorruptCheckpointFailsStart) {
 
 TEST_F(PlacementTest, DataDirectoryGenerationSurvivesRestart) {
   const auto at = [&](uint64_t number) {
-    cluster::RegisterRequest request = RequestOf(1);
+    cluster::RegisterRequest request = MakeRegisterRequest(1);
     request.generation = {number, 10 * number, 10 * (number - 1)};
     return Register(request).status();
   };
@@ -535,7 +540,7 @@ TEST_F(PlacementTest, DataDirectoryGenerationSurvivesRestart) {
 }
 
 TEST_F(PlacementTest, CheckpointsOfOlderFormatsAreRead) {
-  ASSERT_TRUE(Register(RequestOf(1)).ok());
+  ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   const std::string cluster_id = Map()->cluster_id;
   placement_->Stop();
   Crash();

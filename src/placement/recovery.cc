@@ -67,8 +67,8 @@ Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, Grou
   Status status;
   for (int attempt = 0; attempt < kRecoveryAttemptsMax; ++attempt) {
     status = SyncCall<CommandResult>([&](Callback<CommandResult> done) {
-               client->Change({clock.WallTimeMs(), command}, clock.Now() + kRecoveryAttemptTimeout,
-                              std::move(done));
+               client->Propose({clock.WallTimeMs(), command}, clock.Now() + kRecoveryAttemptTimeout,
+                               std::move(done));
              }).status();
     if (status.ok()) break;
   }
@@ -77,11 +77,11 @@ Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, Grou
 
 }  // namespace
 
-std::vector<cluster::NodeInfo> UnconsultedNodes(const RecoverySurvey& survey) {
+std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoverySurvey& survey) {
   std::vector<cluster::NodeInfo> nodes = survey.newest->nodes;
   std::erase_if(nodes, [&](const cluster::NodeInfo& info) {
     return info.state == cluster::NodeState::kRemoved || info.node == survey.survivor.node ||
-           survey.lost.contains(info.node) || survey.consulted.contains(info.node);
+           survey.lost.contains(info.node) || survey.responded.contains(info.node);
   });
   return nodes;
 }
@@ -100,11 +100,11 @@ StatusOr<RecoverPlacement> PlanRecovery(const RecoverySurvey& survey) {
                     survey.survivor.node.value()));
   }
   VECTRON_RETURN_IF_ERROR(CheckLostNodes(survey));
-  if (const auto silent = UnconsultedNodes(survey); !silent.empty()) {
+  if (const auto missing = NodesWithoutResponse(survey); !missing.empty()) {
     return InvalidArgument(
         fmt::format("node {} ({}) did not send its cluster map, which may be newer: start it, or "
                     "add it to --lost-nodes if it is permanently lost",
-                    silent.front().node.value(), silent.front().addresses.internal));
+                    missing.front().node.value(), missing.front().addresses.internal));
   }
   RecoverPlacement command;
   command.member = {ReplicaId(highest.value() + kRecoveryIdGap), survey.survivor.node};

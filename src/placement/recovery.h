@@ -16,19 +16,19 @@
 
 namespace vectron::placement {
 
-// What the survivor has found out about the cluster.
+// The cluster state that the surviving member has collected from disk and from other nodes.
 struct RecoverySurvey {
   cluster::ShardReplica survivor;
   std::set<NodeId> lost;            // according to the operator
-  std::set<NodeId> running;         // the lost nodes that responded nevertheless
-  std::set<NodeId> consulted;       // the other nodes that sent their maps
-  cluster::ClusterMapPtr newest;    // of all those maps and the survivor's; not null
+  std::set<NodeId> running;         // nodes in `lost` that still responded
+  std::set<NodeId> responded;       // the other nodes that sent their maps
+  cluster::ClusterMapPtr newest;    // the newest map seen; not null
   uint64_t checkpoint_version = 0;  // the map version of the survivor's checkpoint
 };
 
-// Returns the nodes that are neither lost, removed nor consulted. They may have acted on a map that
-// is newer than `survey.newest`.
-std::vector<cluster::NodeInfo> UnconsultedNodes(const RecoverySurvey& survey);
+// Returns the nodes that are neither lost nor removed and have not sent their map. They may have
+// acted on a map that is newer than `survey.newest`.
+std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoverySurvey& survey);
 
 // Returns INVALID_ARGUMENT, with a remedy, if recovery is unnecessary or could split the cluster.
 StatusOr<RecoverPlacement> PlanRecovery(const RecoverySurvey& survey);

@@ -14,32 +14,32 @@ namespace {
 class PlacementRecoveryTest : public ::testing::Test {
  protected:
   PlacementRecoveryTest() {
-    testing::Must({1, InitCluster{"c1", testing::InitialMembers(5), 5}}, &catalog_);
+    testing::ApplyOk({1, InitCluster{"c1", testing::InitialMembers(5), 5}}, &catalog_);
     Create("old", 2, &catalog_);
     survey_.survivor = {ReplicaId(1), NodeId(1)};
     survey_.lost = {NodeId(3), NodeId(4), NodeId(5)};
-    survey_.consulted = {NodeId(2)};
+    survey_.responded = {NodeId(2)};
     survey_.newest = MakeClusterMap(catalog_);
     survey_.checkpoint_version = catalog_.map_version;
   }
 
   static void Create(const std::string& name, uint64_t node, Catalog* catalog) {
-    testing::Must({1, CreateCollection{testing::Config(name), {{NodeId(node)}}}}, catalog);
+    testing::ApplyOk({1, CreateCollection{testing::Config(name), {{NodeId(node)}}}}, catalog);
   }
 
   void Recover() {
     const Command command{1, PlanRecovery(survey_).value()};
     EXPECT_EQ(DecodeCommand(EncodeCommand(command)).value(), command);
-    testing::Must(command, &catalog_);
+    testing::ApplyOk(command, &catalog_);
     const Catalog recovered = catalog_;
-    testing::Must(command, &catalog_);
+    testing::ApplyOk(command, &catalog_);
     EXPECT_EQ(catalog_, recovered) << "repeating the command must have no effect";
   }
 
-  static bool IsRefused(const RecoverySurvey& survey, const std::string& why) {
+  static bool IsRejected(const RecoverySurvey& survey, const std::string& expected_message) {
     const Status status = PlanRecovery(survey).status();
     return ReasonOf(status) == Reason::kInvalidArgument &&
-           std::string(status.message()).find(why) != std::string::npos;
+           std::string(status.message()).find(expected_message) != std::string::npos;
   }
 
   Catalog catalog_;
@@ -60,12 +60,12 @@ TEST_F(PlacementRecoveryTest, SurvivorBecomesTheOnlyMemberUnderANewId) {
             (cluster::Tombstone{kPlacementGroup, ReplicaId(2), NodeId(2)}));
 }
 
-TEST_F(PlacementRecoveryTest, StaleSurvivorAdoptsTheNewestMapAndReusesNothing) {
+TEST_F(PlacementRecoveryTest, StaleSurvivorUsesTheNewestMapAndReusesNoIds) {
   Catalog lost = catalog_;
   Create("seen", 2, &lost);
   survey_.newest = MakeClusterMap(lost);
   Create("unseen", 3, &lost);
-  testing::Must({1, testing::Registration(6)}, &lost);
+  testing::ApplyOk({1, testing::Registration(6)}, &lost);
   // The survivor's log ends with entries that the majority overwrote.
   Create("overwritten1", 1, &catalog_);
   Create("overwritten2", 1, &catalog_);
@@ -85,25 +85,25 @@ TEST_F(PlacementRecoveryTest, CurrentSurvivorKeepsTheEndOfItsLog) {
   EXPECT_TRUE(catalog_.collections.contains("unpublished"));
 }
 
-TEST_F(PlacementRecoveryTest, RefusesWhatIsUnnecessaryOrUnsafe) {
+TEST_F(PlacementRecoveryTest, RejectsUnnecessaryOrUnsafeRecovery) {
   RecoverySurvey survey = survey_;
   survey.lost.erase(NodeId(3));
-  EXPECT_TRUE(IsRefused(survey, "keeps its quorum"));
+  EXPECT_TRUE(IsRejected(survey, "keeps its quorum"));
   survey = survey_;
   survey.lost.insert(NodeId(9));
-  EXPECT_TRUE(IsRefused(survey, "node 9 does not exist"));
+  EXPECT_TRUE(IsRejected(survey, "node 9 does not exist"));
   survey = survey_;
   survey.lost.insert(NodeId(1));
-  EXPECT_TRUE(IsRefused(survey, "node 1 is running"));
+  EXPECT_TRUE(IsRejected(survey, "node 1 is running"));
   survey = survey_;
   survey.running = {NodeId(4)};
-  EXPECT_TRUE(IsRefused(survey, "node 4 is running"));
+  EXPECT_TRUE(IsRejected(survey, "node 4 is running"));
   survey = survey_;
-  survey.consulted.clear();
-  EXPECT_TRUE(IsRefused(survey, "did not send its cluster map"));
+  survey.responded.clear();
+  EXPECT_TRUE(IsRejected(survey, "did not send its cluster map"));
   survey = survey_;
   survey.survivor.replica = ReplicaId(7);
-  EXPECT_TRUE(IsRefused(survey, "not a member"));
+  EXPECT_TRUE(IsRejected(survey, "not a member"));
 }
 
 TEST_F(PlacementRecoveryTest, DescriptionNamesOnlyTheAffectedShards) {

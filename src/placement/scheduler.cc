@@ -16,7 +16,7 @@ using Group = ClusterView::Group;
 using Replica = ClusterView::Replica;
 
 // Whether the counts differ enough to justify moving one item from `high_count` to `low_count`.
-bool IsUneven(size_t high_count, size_t low_count) {
+bool IsImbalanced(size_t high_count, size_t low_count) {
   return high_count >= low_count + 2 + low_count / 10;
 }
 
@@ -49,7 +49,7 @@ class Planner {
         options_(options),
         selector_(view, {options.replicas_per_worker_max, options.joining_per_node_max}) {
     for (const Pin& pin : pins) pinned_.insert(GroupOf(pin.shard));
-    // Moving a shard would fail the restore that is about to fill it.
+    // Moving a staging collection's shard would fail the restore that is loading it.
     for (const Group& group : view.groups()) {
       if (!group.is_placement() && IsStagingName(group.collection->config.name))
         pinned_.insert(group.group);
@@ -61,10 +61,10 @@ class Planner {
     for (const Group& group : view_.groups()) {
       if (group.is_changing()) AdvanceChange(group);
     }
-    ForEachStableGroup(options_.repairs_max, &Planner::Replace);
+    ForEachStableGroup(options_.repairs_max, &Planner::ReplaceLostReplicas);
     ForEachStableGroup(options_.repairs_max, &Planner::Resize);
-    ForEachStableGroup(options_.repairs_max, &Planner::Evacuate);
-    ForEachStableGroup(options_.moves_max, &Planner::Spread);
+    ForEachStableGroup(options_.repairs_max, &Planner::MoveOffDrainingNode);
+    ForEachStableGroup(options_.moves_max, &Planner::SpreadAcrossFailureDomains);
     Balance();
     return std::move(plan_);
   }
@@ -77,11 +77,11 @@ class Planner {
     if (group.leader.has_value() && group.leader->conf_version >= group.conf_version) {
       plan_.update.completed.push_back({group.group, group.conf_version});
     } else if (!RepairChange(group)) {
-      const bool moves =
+      const bool is_progressing =
           std::none_of(group.replicas.begin(), group.replicas.end(), [](const Replica& replica) {
             return replica.lost && replica.info.state == cluster::ReplicaState::kJoining;
           });
-      changing_count_ += moves ? 1 : 0;
+      changing_count_ += is_progressing ? 1 : 0;
     }
   }
 
@@ -90,9 +90,9 @@ class Planner {
   // the new membership would otherwise have no quorum.
   bool RepairChange(const Group& group) {
     Change change(group);
-    bool is_needed = false;
+    bool has_live_leaving_replica = false;
     for (const Replica& replica : group.replicas) {
-      is_needed |= replica.is_leaving() && replica.live;
+      has_live_leaving_replica |= replica.is_leaving() && replica.live;
     }
     for (const Replica& replica : group.replicas) {
       if (replica.is_member() && replica.lost && !group.has_quorum_after_change() &&
@@ -103,7 +103,7 @@ class Planner {
       const bool replaced = AddReplacementFor(replica, group, &change);
       // a node will be available soon
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
-      if (replaced || (!is_needed && change.target_nodes.size() > 1) ||
+      if (replaced || (!has_live_leaving_replica && change.target_nodes.size() > 1) ||
           ReinstateOne(group, &change)) {
         Remove(replica, &change);
       } else {
@@ -126,7 +126,7 @@ class Planner {
     }
   }
 
-  void Replace(const Group& group) {
+  void ReplaceLostReplicas(const Group& group) {
     if (std::none_of(group.replicas.begin(), group.replicas.end(),
                      [](const Replica& replica) { return replica.lost; })) {
       return;
@@ -195,7 +195,7 @@ class Planner {
   }
 
   // Moves a replica off a node that is draining or no longer has the required role.
-  void Evacuate(const Group& group) {
+  void MoveOffDrainingNode(const Group& group) {
     for (const Replica& replica : group.replicas) {
       const ClusterView::Node& node = view_.nodes()[replica.node];
       if (node.IsEligible(group.is_placement())) continue;
@@ -213,7 +213,7 @@ class Planner {
   }
 
   // Moves a replica that shares labels with the others to a node that shares fewer.
-  void Spread(const Group& group) {
+  void SpreadAcrossFailureDomains(const Group& group) {
     if (pinned_.contains(group.group) || !AllReplicasLive(group)) return;
     for (const Replica& replica : group.replicas) {
       std::optional<size_t> best;
@@ -231,39 +231,39 @@ class Planner {
 
   void Balance() {
     while (changing_count_ < options_.moves_max) {
-      std::optional<Step> best;
+      std::optional<BalancingMove> best;
       for (const Group& group : view_.groups()) {
         if (group.is_placement() || busy_.contains(group.group) || pinned_.contains(group.group)) {
           continue;
         }
         if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) continue;
-        if (AllReplicasLive(group)) FindBalancing(group, &best);
+        if (AllReplicasLive(group)) FindBalancingMove(group, &best);
       }
       if (!best.has_value()) return;
       Move(*best->group, *best->replica, best->to);
     }
   }
 
-  struct Step {
+  struct BalancingMove {
     const Group* group;
     const Replica* replica;
     size_t to;
     std::tuple<size_t, bool> gain;
   };
 
-  void FindBalancing(const Group& group, std::optional<Step>* best) const {
+  void FindBalancingMove(const Group& group, std::optional<BalancingMove>* best) const {
     for (const Replica& replica : group.replicas) {
       const size_t high_count = selector_.replica_count(replica.node);
       const bool is_follower = &replica != &group.replicas[group.leader->replica];
       for (size_t node = 0; node < view_.nodes().size(); ++node) {
         const size_t low_count = selector_.replica_count(node);
-        if (!IsUneven(high_count, low_count)) continue;
+        if (!IsImbalanced(high_count, low_count)) continue;
         const std::tuple gain(high_count - low_count, is_follower);
         if (best->has_value() && gain <= (*best)->gain) continue;
         if (!CanReceiveMove(group, node)) continue;
         if (SharedLabelCount(node, group, replica) > SharedLabelCount(replica.node, group, replica))
           continue;
-        *best = Step{&group, &replica, node, gain};
+        *best = BalancingMove{&group, &replica, node, gain};
       }
     }
   }
@@ -389,7 +389,7 @@ class LeaderPlanner {
         if (group.is_placement() || !group.leader.has_value() || group.is_changing()) continue;
         const auto pin = pinned.find(group.group);
         if (pin == pinned.end() || ShouldReplaceLeaderOnBadDisk(view_, group)) {
-          Consider(group, is_urgent);
+          PlanTransfer(group, is_urgent);
         } else if (is_urgent) {
           ApplyPin(group, pin->second);
         }
@@ -420,7 +420,7 @@ class LeaderPlanner {
     }
   }
 
-  void Consider(const Group& group, bool is_urgent) {
+  void PlanTransfer(const Group& group, bool is_urgent) {
     const size_t from = group.replicas[group.leader->replica].node;
     const bool must_transfer = !view_.nodes()[from].AcceptsReplicas(/*for_placement=*/false) ||
                                ShouldReplaceLeaderOnBadDisk(view_, group);
@@ -429,7 +429,7 @@ class LeaderPlanner {
     for (const Replica& replica : group.replicas) {
       if (!view_.nodes()[replica.node].AcceptsReplicas(/*for_placement=*/false)) continue;
       if (view_.nodes()[replica.node].has_resource_alarm) continue;
-      if (!must_transfer && !IsUneven(counts_[from], counts_[replica.node])) continue;
+      if (!must_transfer && !IsImbalanced(counts_[from], counts_[replica.node])) continue;
       if (!CanLead(group, replica, is_urgent)) continue;
       if (best == nullptr || counts_[replica.node] < counts_[best->node]) best = &replica;
     }
@@ -452,11 +452,11 @@ class LeaderPlanner {
   std::vector<std::pair<NodeId, cluster::LeaderTransfer>> transfers_;
 };
 
-// The replica count for each shard of a new collection, given `live` workers and `present` workers
+// The replica count for each shard of a new collection, given `live` workers and `total` workers
 // including unreachable ones. A majority of the replicas must be on live workers.
-size_t InitialReplicaCount(size_t desired, size_t live, size_t present) {
+size_t InitialReplicaCount(size_t desired, size_t live, size_t total) {
   if (live >= desired) return desired;
-  return std::min(AchievableSize(desired, present), 2 * live - 1);
+  return std::min(AchievableSize(desired, total), 2 * live - 1);
 }
 
 // The error for when no worker can host a new collection.

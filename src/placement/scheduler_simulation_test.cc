@@ -16,11 +16,11 @@ namespace {
 
 using std::chrono::seconds;
 using testing::Config;
-using testing::PureCluster;
+using testing::SimulatedCluster;
 
-class History {
+class RandomScenario {
  public:
-  explicit History(uint64_t seed) : random_(seed), cluster_(OptionsOf(seed)) {
+  explicit RandomScenario(uint64_t seed) : random_(seed), cluster_(OptionsOf(seed)) {
     RegisterNode first = testing::Registration(1);
     first.info.roles.worker = false;  // the placement leader, which never fails
     cluster_.Apply(first);
@@ -55,8 +55,8 @@ class History {
   }
 
  private:
-  static PureCluster::Options OptionsOf(uint64_t seed) {
-    PureCluster::Options options;
+  static SimulatedCluster::Options OptionsOf(uint64_t seed) {
+    SimulatedCluster::Options options;
     options.seed = seed;
     options.loss_percent = seed % 3 == 0 ? 20 : 0;
     return options;
@@ -68,7 +68,7 @@ class History {
     workers_.push_back(cluster_.AddNode(std::to_string(workers_.size()), labels));
   }
 
-  NodeId Any() { return workers_[random_.Below(workers_.size())]; }
+  NodeId RandomWorker() { return workers_[random_.Below(workers_.size())]; }
 
   // A node with a joining replica. Killing it causes a failure in the middle of a change.
   std::optional<NodeId> AnyJoiningNode() const {
@@ -83,7 +83,7 @@ class History {
   }
 
   void InjectEvent() {
-    const NodeId node = Any();
+    const NodeId node = RandomWorker();
     switch (random_.Below(9)) {
       case 0:
       case 1:
@@ -173,7 +173,7 @@ class History {
   }
 
   Random random_;
-  PureCluster cluster_;
+  SimulatedCluster cluster_;
   uint64_t zone_count_ = 0;
   std::vector<NodeId> workers_;
   std::set<NodeId> down_;
@@ -181,9 +181,9 @@ class History {
 
 TEST(SchedulerSimulationTest, ConvergesWithoutSafetyViolations) {
   for (uint64_t seed = 1; seed <= 25; ++seed) {
-    History history(seed);
-    history.Run(40);
-    if (!::testing::Test::HasFailure()) history.HealAndCheck();
+    RandomScenario scenario(seed);
+    scenario.Run(40);
+    if (!::testing::Test::HasFailure()) scenario.HealAndCheck();
     ASSERT_FALSE(::testing::Test::HasFailure()) << "seed " << seed;
   }
 }

@@ -17,15 +17,15 @@ using cluster::ReplicaState;
 using std::chrono::minutes;
 using std::chrono::seconds;
 using testing::Config;
-using testing::PureCluster;
+using testing::SimulatedCluster;
 
 // Node 1 runs only placement; the other nodes are workers.
 class SchedulerTest : public ::testing::Test {
  protected:
   void SetUp() override { Begin({}); }
 
-  void Begin(const PureCluster::Options& options) {
-    cluster_ = std::make_unique<PureCluster>(options);
+  void Begin(const SimulatedCluster::Options& options) {
+    cluster_ = std::make_unique<SimulatedCluster>(options);
     RegisterNode first = testing::Registration(1);
     first.info.roles.worker = false;
     cluster_->Apply(first);
@@ -62,7 +62,7 @@ class SchedulerTest : public ::testing::Test {
     return plan.blocked.empty() ? "" : plan.blocked.front().reason;
   }
 
-  std::unique_ptr<PureCluster> cluster_;
+  std::unique_ptr<SimulatedCluster> cluster_;
 };
 
 TEST_F(SchedulerTest, BalancedClusterIsUnchanged) {
@@ -80,7 +80,7 @@ TEST_F(SchedulerTest, BalancedClusterIsUnchanged) {
 TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessPinned) {
   Catalog catalog = testing::ClusterOf(2);
   const std::vector nodes{NodeId(1), NodeId(2)};
-  testing::Must({1, CreateCollection{Config("a", 2, 2), {nodes, nodes}}}, &catalog);
+  testing::ApplyOk({1, CreateCollection{Config("a", 2, 2), {nodes, nodes}}}, &catalog);
   const std::vector<cluster::ShardInfo>& shards = catalog.collections.at("a").shards;
   Liveness liveness(seconds(5));
   // Node 1 leads both shards. `applied` holds each node's applied index.
@@ -128,7 +128,7 @@ TEST_F(SchedulerTest, WorkerWithFullDiskGetsNoReplicas) {
   EXPECT_FALSE(Load().contains(full));
 }
 
-TEST_F(SchedulerTest, LeadersLeaveAFullDiskOnlyForAHealthyQuorum) {
+TEST_F(SchedulerTest, LeadersMoveOffAFullDiskOnlyIfAQuorumIsHealthy) {
   AddWorkers(3);
   cluster_->Create(Config("a", 6, 3));
   ExpectSettled();
@@ -404,7 +404,7 @@ TEST_F(SchedulerTest, PlacementGroupGrowsToThreeAndReplacesDeadMember) {
 }
 
 TEST_F(SchedulerTest, ConcurrentChangesAreLimited) {
-  PureCluster::Options options;
+  SimulatedCluster::Options options;
   options.scheduler.repairs_max = 5;
   options.scheduler.moves_max = 2;
   options.scheduler.joining_per_node_max = 2;

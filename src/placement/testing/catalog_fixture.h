@@ -42,7 +42,7 @@ inline RegisterNode Registration(uint64_t store, std::string address = "",
   return command;
 }
 
-inline CommandResult Must(const Command& command, Catalog* catalog) {
+inline CommandResult ApplyOk(const Command& command, Catalog* catalog) {
   const auto result = ApplyCommand(command, catalog);
   EXPECT_TRUE(result.ok()) << result.status();
   return result.value_or(CommandResult());
@@ -51,8 +51,9 @@ inline CommandResult Must(const Command& command, Catalog* catalog) {
 // Cluster "c1", bootstrapped by node 1 and joined by the other nodes.
 inline Catalog ClusterOf(uint64_t node_count) {
   Catalog catalog;
-  Must({1, InitCluster{"c1", InitialMembers(1)}}, &catalog);
-  for (uint64_t store = 2; store <= node_count; ++store) Must({2, Registration(store)}, &catalog);
+  ApplyOk({1, InitCluster{"c1", InitialMembers(1)}}, &catalog);
+  for (uint64_t store = 2; store <= node_count; ++store)
+    ApplyOk({2, Registration(store)}, &catalog);
   return catalog;
 }
 

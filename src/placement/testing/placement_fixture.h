@@ -17,8 +17,9 @@
 namespace vectron::placement::testing {
 
 // The registration request of node `node`, or of a new node if it is 0.
-inline cluster::RegisterRequest RequestOf(uint64_t node, std::string cluster_id = "",
-                                          std::string address = "", cluster::Labels labels = {}) {
+inline cluster::RegisterRequest MakeRegisterRequest(uint64_t node, std::string cluster_id = "",
+                                                    std::string address = "",
+                                                    cluster::Labels labels = {}) {
   cluster::RegisterRequest request;
   request.node = NodeId(node);
   request.store = StoreId(node == 0 ? 77 : node);
@@ -28,7 +29,7 @@ inline cluster::RegisterRequest RequestOf(uint64_t node, std::string cluster_id 
   return request;
 }
 
-inline cluster::ReplicaReport LeaderOf(ShardId shard, ReplicaId replica) {
+inline cluster::ReplicaReport LeaderReport(ShardId shard, ReplicaId replica) {
   return {.shard = shard,
           .replica = replica,
           .is_leader = true,
@@ -37,7 +38,7 @@ inline cluster::ReplicaReport LeaderOf(ShardId shard, ReplicaId replica) {
           .stats = {}};
 }
 
-inline Deadline In(Duration delay) { return SystemClock().Now() + delay; }
+inline Deadline DeadlineAfter(Duration delay) { return SystemClock().Now() + delay; }
 
 // A single placement member on a fake Raft host whose disk survives restarts.
 class PlacementFixture : public ::testing::Test {
@@ -76,30 +77,32 @@ class PlacementFixture : public ::testing::Test {
 
   StatusOr<cluster::CollectionInfo> Create(CollectionConfig config,
                                            Duration timeout = std::chrono::seconds(10)) {
-    return SyncCall<cluster::CollectionInfo>(
-        [&](auto done) { placement_->CreateCollection({config}, In(timeout), std::move(done)); });
+    return SyncCall<cluster::CollectionInfo>([&](auto done) {
+      placement_->CreateCollection({config}, DeadlineAfter(timeout), std::move(done));
+    });
   }
   std::future<StatusOr<cluster::CollectionInfo>> StartCreate(
       CollectionConfig config, Duration timeout = std::chrono::seconds(10)) {
     auto promise = std::make_shared<std::promise<StatusOr<cluster::CollectionInfo>>>();
-    placement_->CreateCollection({std::move(config)}, In(timeout),
+    placement_->CreateCollection({std::move(config)}, DeadlineAfter(timeout),
                                  [promise](auto info) { promise->set_value(std::move(info)); });
     return promise->get_future();
   }
   StatusOr<bool> Drop(const std::string& name) {
     return SyncCall<bool>([&](auto done) {
-      placement_->DropCollection(name, In(std::chrono::seconds(10)), std::move(done));
+      placement_->DropCollection(name, DeadlineAfter(std::chrono::seconds(10)), std::move(done));
     });
   }
   cluster::ClusterMapPtr Map() {
-    auto map = SyncCall<cluster::ClusterMapPtr>(
-        [&](auto done) { placement_->GetMap(In(std::chrono::seconds(10)), std::move(done)); });
+    auto map = SyncCall<cluster::ClusterMapPtr>([&](auto done) {
+      placement_->GetMap(DeadlineAfter(std::chrono::seconds(10)), std::move(done));
+    });
     EXPECT_TRUE(map.ok()) << map.status();
     return *map;
   }
   StatusOr<cluster::RegisterResponse> Register(cluster::RegisterRequest request) {
     return SyncCall<cluster::RegisterResponse>([&](auto done) {
-      placement_->Register(request, In(std::chrono::seconds(10)), std::move(done));
+      placement_->Register(request, DeadlineAfter(std::chrono::seconds(10)), std::move(done));
     });
   }
   StatusOr<cluster::HeartbeatResponse> Heartbeat(cluster::HeartbeatRequest request) {
@@ -114,7 +117,7 @@ class PlacementFixture : public ::testing::Test {
       for (const cluster::ShardInfo& shard : collection.shards) {
         for (const cluster::ShardReplica& replica : shard.replicas) {
           if (replica.node != node) continue;
-          request.replicas.push_back(LeaderOf(shard.id, replica.replica));
+          request.replicas.push_back(LeaderReport(shard.id, replica.replica));
           request.replicas.back().fence_version = shard.fence.version();
         }
       }
@@ -123,7 +126,7 @@ class PlacementFixture : public ::testing::Test {
   }
   StatusOr<uint64_t> Submit(const cluster::ClusterChange& change) {
     return SyncCall<uint64_t>([&](auto done) {
-      placement_->ChangeCluster(change, In(std::chrono::seconds(10)), std::move(done));
+      placement_->ChangeCluster(change, DeadlineAfter(std::chrono::seconds(10)), std::move(done));
     });
   }
   // Runs `call` while node 1 commits every fence.
@@ -139,7 +142,7 @@ class PlacementFixture : public ::testing::Test {
     return result.get();
   }
   // Creates a collection and waits until it is ready.
-  cluster::CollectionInfo Created(const CollectionConfig& config) {
+  cluster::CollectionInfo CreateAndWait(const CollectionConfig& config) {
     auto info = StartCreate(config);
     HeartbeatAsLeader(NodeId(1));
     auto result = info.get();

@@ -20,7 +20,7 @@ constexpr NodeId kPlacementLeader{1};
 
 }  // namespace
 
-PureCluster::PureCluster(const Options& options)
+SimulatedCluster::SimulatedCluster(const Options& options)
     : options_(options),
       random_(options.seed),
       now_(std::chrono::hours(1)),
@@ -31,14 +31,14 @@ PureCluster::PureCluster(const Options& options)
   next_store_ = 2;
 }
 
-NodeId PureCluster::AddNode(const std::string& address, const cluster::Labels& labels) {
+NodeId SimulatedCluster::AddNode(const std::string& address, const cluster::Labels& labels) {
   const NodeId node(Apply(Registration(next_store_++, address, labels)).id);
   nodes_[node].address = address;
   liveness_.OnRegister(node, now_);
   return node;
 }
 
-std::optional<NodeId> PureCluster::Wipe(NodeId id) {
+std::optional<NodeId> SimulatedCluster::Wipe(NodeId id) {
   Node& old = nodes_.at(id);
   old.up = false;
   old.replicas.clear();
@@ -52,17 +52,17 @@ std::optional<NodeId> PureCluster::Wipe(NodeId id) {
   return node;
 }
 
-CommandResult PureCluster::Apply(decltype(Command::body) body) {
+CommandResult SimulatedCluster::Apply(decltype(Command::body) body) {
   const auto result = TryApply(std::move(body));
   VECTRON_CHECK_OK(result);
   return *result;
 }
 
-StatusOr<CommandResult> PureCluster::TryApply(decltype(Command::body) body) {
+StatusOr<CommandResult> SimulatedCluster::TryApply(decltype(Command::body) body) {
   return ApplyCommand({1, std::move(body)}, &catalog_);
 }
 
-Status PureCluster::RunAdminCommand(const cluster::ClusterChange& change) {
+Status SimulatedCluster::RunAdminCommand(const cluster::ClusterChange& change) {
   VECTRON_ASSIGN_OR_RETURN(const auto admin_plan, PlanAdminCommand(change, View()));
   if (admin_plan.command.has_value())
     VECTRON_RETURN_IF_ERROR(TryApply(*admin_plan.command).status());
@@ -70,28 +70,28 @@ Status PureCluster::RunAdminCommand(const cluster::ClusterChange& change) {
   return OkStatus();
 }
 
-void PureCluster::Create(const CollectionConfig& config) {
+void SimulatedCluster::Create(const CollectionConfig& config) {
   auto placements = PlanCollection(config, View(), options_.scheduler);
   VECTRON_CHECK_OK(placements);
   Apply(CreateCollection{config, *std::move(placements)});
 }
 
-ClusterView PureCluster::View() const {
+ClusterView SimulatedCluster::View() const {
   const PlacementLeadership leadership{kPlacementLeader, Term(1), catalog_.placement.conf_version};
   return ClusterView(catalog_, liveness_, now_, leadership, options_.view);
 }
 
-std::optional<NodeId> PureCluster::LeaderOf(ShardId shard) const {
+std::optional<NodeId> SimulatedCluster::LeaderOf(ShardId shard) const {
   const auto group = groups_.find(GroupOf(shard));
   if (group == groups_.end() || !group->second.leader.has_value()) return std::nullopt;
   return group->second.voters.at(*group->second.leader);
 }
 
-void PureCluster::Run(Duration duration) {
+void SimulatedCluster::Run(Duration duration) {
   for (const TimePoint end = now_ + duration; now_ < end;) Step();
 }
 
-bool PureCluster::Settle(Duration limit) {
+bool SimulatedCluster::Settle(Duration limit) {
   // Longer than it takes to declare a node dead.
   const Duration quiet_time = options_.view.repair_after + std::chrono::seconds(10);
   TimePoint last = now_;
@@ -105,7 +105,7 @@ bool PureCluster::Settle(Duration limit) {
   return false;
 }
 
-void PureCluster::Step() {
+void SimulatedCluster::Step() {
   now_ += kStep;
   const cluster::ClusterMapPtr map = MakeClusterMap(catalog_);
   for (auto& [id, node] : nodes_) {
@@ -128,7 +128,7 @@ void PureCluster::Step() {
 }
 
 // Creates the replicas that the map assigns to the node and deletes those with a tombstone.
-void PureCluster::FollowMap(NodeId id, Node* node) {
+void SimulatedCluster::FollowMap(NodeId id, Node* node) {
   node->destroyed.clear();
   for (const auto& [name, collection] : node->map->collections) {
     for (const cluster::ShardInfo& shard : collection.shards) ApplyUnsafeRecovery(shard);
@@ -160,7 +160,7 @@ void PureCluster::FollowMap(NodeId id, Node* node) {
 }
 
 // Models unsafe recovery: the survivor becomes a new replica and the only voter.
-void PureCluster::ApplyUnsafeRecovery(const cluster::ShardInfo& shard) {
+void SimulatedCluster::ApplyUnsafeRecovery(const cluster::ShardInfo& shard) {
   const GroupId id = GroupOf(shard.id);
   GroupState& group = groups_[id];
   for (const cluster::ShardReplica& replacement : shard.replicas) {
@@ -176,18 +176,18 @@ void PureCluster::ApplyUnsafeRecovery(const cluster::ShardInfo& shard) {
   }
 }
 
-bool PureCluster::IsServing(GroupId group, ReplicaId replica, NodeId id) const {
+bool SimulatedCluster::IsServing(GroupId group, ReplicaId replica, NodeId id) const {
   const Node& node = nodes_.at(id);
   return node.up && !node.corrupt.contains(group) && node.replicas.contains({group, replica});
 }
 
-size_t PureCluster::LiveVoters(GroupId id, const GroupState& group) const {
+size_t SimulatedCluster::LiveVoters(GroupId id, const GroupState& group) const {
   return static_cast<size_t>(
       std::count_if(group.voters.begin(), group.voters.end(),
                     [&](const auto& voter) { return IsServing(id, voter.first, voter.second); }));
 }
 
-void PureCluster::StepGroup(GroupId id, GroupState* group) {
+void SimulatedCluster::StepGroup(GroupId id, GroupState* group) {
   const bool has_majority = 2 * LiveVoters(id, *group) > group->voters.size();
   const auto leader =
       group->leader.has_value() ? group->voters.find(*group->leader) : group->voters.end();
@@ -208,7 +208,7 @@ void PureCluster::StepGroup(GroupId id, GroupState* group) {
 }
 
 // The leader takes one step toward the membership in its map.
-void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
+void SimulatedCluster::ChangeMembers(GroupId id, GroupState* group) {
   const cluster::ClusterMap& map = *nodes_.at(group->voters.at(*group->leader)).map;
   const cluster::ShardInfo* shard = nullptr;
   size_t desired_size = 0;
@@ -260,7 +260,7 @@ void PureCluster::ChangeMembers(GroupId id, GroupState* group) {
   *group = std::move(next);
 }
 
-void PureCluster::SendHeartbeat(NodeId id, const Node& node) {
+void SimulatedCluster::SendHeartbeat(NodeId id, const Node& node) {
   if (catalog_.nodes.at(id).state == cluster::NodeState::kRemoved) return;
   cluster::HeartbeatRequest request{id, node.map->version, {}, node.destroyed, node.is_full};
   for (const auto& [group, replica] : node.replicas) {
@@ -268,7 +268,7 @@ void PureCluster::SendHeartbeat(NodeId id, const Node& node) {
     report.shard = ShardId(group.value());
     report.replica = replica;
     if (node.corrupt.contains(group)) {
-      report.failure = "damaged";
+      report.failure = "corrupt";
       continue;
     }
     const GroupState& state = groups_[group];
@@ -279,7 +279,7 @@ void PureCluster::SendHeartbeat(NodeId id, const Node& node) {
   liveness_.OnHeartbeat(request, now_);
 }
 
-void PureCluster::Schedule() {
+void SimulatedCluster::Schedule() {
   const Plan plan = CurrentPlan();
   for (const auto& [node, transfer] : plan.transfers) {
     GroupState& group = groups_[GroupOf(transfer.shard)];
@@ -309,7 +309,7 @@ void PureCluster::Schedule() {
   }
 }
 
-void PureCluster::RecordViolation(const std::string& what) {
+void SimulatedCluster::RecordViolation(const std::string& what) {
   if (violation_.empty()) violation_ = what;
 }
 

@@ -21,7 +21,7 @@ namespace vectron::placement::testing {
 //
 // The group model keeps Raft's guarantees: decisions need a majority, and membership follows the
 // leader's map, which may be stale.
-class PureCluster {
+class SimulatedCluster {
  public:
   struct Options {
     uint64_t seed = 1;
@@ -32,7 +32,7 @@ class PureCluster {
     int loss_percent = 0;
   };
 
-  explicit PureCluster(const Options& options);
+  explicit SimulatedCluster(const Options& options);
 
   // Adds a node with an empty data directory.
   NodeId AddNode(const std::string& address = "", const cluster::Labels& labels = {});

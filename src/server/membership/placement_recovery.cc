@@ -79,11 +79,11 @@ void CollectPeerMaps(const Identity& identity, cluster::PeerChannels* channels,
                      placement::RecoverySurvey* survey) {
   const Deadline deadline = SystemClock().Now() + kSurveyTimeMax;
   while (!AreLostNodesRemoved(*survey) && SystemClock().Now() < deadline) {
-    const std::vector<cluster::NodeInfo> nodes = placement::UnconsultedNodes(*survey);
+    const std::vector<cluster::NodeInfo> nodes = placement::NodesWithoutResponse(*survey);
     if (nodes.empty()) return;
     const auto maps = FetchMaps(nodes, 0, kSurveyCallTimeout, channels);
     for (const auto& [node, map] : maps) {
-      survey->consulted.insert(node);
+      survey->responded.insert(node);
       KeepNewer(map, identity, &survey->newest);
     }
     if (maps.empty()) SleepUntil(SystemClock().Now() + kSurveyRetryDelay);
