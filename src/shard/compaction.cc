@@ -55,16 +55,16 @@ Status Compaction::Begin() {
   index_ = state_->applied();
   garbage_ = state_->store_state.garbage;
   store_sequence_ = state_->store->database().LatestSequence();
-  const std::shared_ptr<PayloadIndexes> columns = state_->Columns();
-  if (columns == nullptr) return OkStatus();
+  const std::shared_ptr<PayloadIndexes> payload_indexes = state_->GetPayloadIndexes();
+  if (payload_indexes == nullptr) return OkStatus();
   // Renew the payload indexes' store snapshot, which an idle shard would hold indefinitely.
-  columns->EndWrites(index_);
-  // Columns shrink only when rebuilt, which delays filtered reads. Apply rebuilds them once they
-  // are mostly garbage. Under memory pressure, do so earlier.
+  payload_indexes->EndWrites(index_);
+  // Payload indexes shrink only when rebuilt, which delays filtered reads. Apply rebuilds them once
+  // they are mostly garbage. Under memory pressure, do so earlier.
   if (memory_ != nullptr && memory_->Pressure() != MemoryPressure::kNormal &&
       garbage_.vector_count >= state_->point_count / 16) {
-    MutexLock columns_lock(state_->columns_mutex);
-    state_->columns = nullptr;
+    MutexLock indexes_lock(state_->payload_indexes_mutex);
+    state_->payload_indexes = nullptr;
     state_->prepared_filter = {};
   }
   return OkStatus();
@@ -103,18 +103,18 @@ Status Compaction::DefragmentIndex(size_t vector) {
 Status Compaction::Relocate(size_t vector, std::span<const PointId> ids) {
   MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state_->failure);
-  const std::shared_ptr<PayloadIndexes> columns = state_->Columns();
+  const std::shared_ptr<PayloadIndexes> payload_indexes = state_->GetPayloadIndexes();
   ++state_->relocations_begun;
   Status status;
-  for (const PointId& id : ids) status.Update(RelocateOne(vector, id, columns.get()));
-  if (columns != nullptr) columns->EndWrites(state_->applied());
+  for (const PointId& id : ids) status.Update(RelocateOne(vector, id, payload_indexes.get()));
+  if (payload_indexes != nullptr) payload_indexes->EndWrites(state_->applied());
   ++state_->relocations_ended;
   state_->index->Reclaim();
   return status;
 }
 
 // The vector index and the payload indexes see this as an overwrite with the same content.
-Status Compaction::RelocateOne(size_t vector, const PointId& id, PayloadIndexes* columns) {
+Status Compaction::RelocateOne(size_t vector, const PointId& id, PayloadIndexes* payload_indexes) {
   const Store& store = *state_->store;
   const std::string key = id.Key();
   VECTRON_ASSIGN_OR_RETURN(const auto records, store.ReadRecords({&key, 1}, nullptr));
@@ -124,12 +124,12 @@ Status Compaction::RelocateOne(size_t vector, const PointId& id, PayloadIndexes*
   VECTRON_ASSIGN_OR_RETURN(const auto values,
                            store.ReadVectors(key, record.header, {&name, 1}, nullptr));
   if (values.empty()) return OkStatus();
-  if (columns != nullptr) {
-    columns->Put(id, record.payload);
-    state_->index->ReportSlots(id, columns);
+  if (payload_indexes != nullptr) {
+    payload_indexes->Put(id, record.payload);
+    state_->index->ReportSlots(id, payload_indexes);
   }
   state_->index->RetainVectors(id);
-  return state_->index->Relocate(vector, id, values.front(), columns);
+  return state_->index->Relocate(vector, id, values.front(), payload_indexes);
 }
 
 Status Compaction::PurgeStore() {

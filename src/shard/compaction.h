@@ -39,7 +39,7 @@ class Compaction {
   Status PurgeIndex();
   Status DefragmentIndex(size_t vector);
   Status Relocate(size_t vector, std::span<const PointId> ids);
-  Status RelocateOne(size_t vector, const PointId& id, PayloadIndexes* columns);
+  Status RelocateOne(size_t vector, const PointId& id, PayloadIndexes* payload_indexes);
   Status PurgeStore();
   // See Shard::DoIndexWork.
   bool DoIndexWork(size_t count_max);

@@ -15,7 +15,7 @@ namespace vectron::shard {
 struct FilterContext {
   std::shared_ptr<ShardState> state;  // Declared first so that it outlives the other members.
   Filter filter;
-  std::shared_ptr<PayloadIndexes> columns;
+  std::shared_ptr<PayloadIndexes> payload_indexes;
   PayloadIndexes::ReadViewPtr view;
   // ShardState::relocations_ended, read before `view` was taken.
   uint64_t relocations_ended = 0;

@@ -38,10 +38,10 @@ Status PayloadIndexer::PrepareFilterContext(FilterContext* filter_context) const
   filter_context->state = state;
   for (;;) {
     VECTRON_RETURN_IF_ERROR(AcquireReadView(*state, filter_context));
-    const PayloadIndexes& columns = *filter_context->columns;
-    if ((!filter_context->declares_indexes || columns.IsDeclared(filter_context->filter)) &&
-        columns.Covers(filter_context->filter, filter_context->values_path,
-                       *filter_context->view)) {
+    const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
+    if ((!filter_context->declares_indexes || payload_indexes.IsDeclared(filter_context->filter)) &&
+        payload_indexes.Covers(filter_context->filter, filter_context->values_path,
+                               *filter_context->view)) {
       return OkStatus();
     }
     VECTRON_RETURN_IF_ERROR(CheckBudget());
@@ -51,7 +51,7 @@ Status PayloadIndexer::PrepareFilterContext(FilterContext* filter_context) const
 
 bool PayloadIndexer::HasPayloadIndexes(const FilterRef& filter) const {
   const std::shared_ptr<ShardState> state = states_.Shared();
-  MutexLock lock(state->columns_mutex);
+  MutexLock lock(state->payload_indexes_mutex);
   return state->prepared_filter == filter;
 }
 
@@ -59,12 +59,12 @@ uint64_t PayloadIndexer::CountUnindexedPayloads(const FilterRef& filter) const {
   if (filter.empty() || HasPayloadIndexes(filter)) return 0;
   const std::shared_ptr<ShardState> state = states_.Shared();
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
-  const std::shared_ptr<PayloadIndexes> columns = state->Columns();
-  if (count == 0 || columns == nullptr) return count;
-  // Earlier filtered reads may already have built the columns.
+  const std::shared_ptr<PayloadIndexes> payload_indexes = state->GetPayloadIndexes();
+  if (count == 0 || payload_indexes == nullptr) return count;
+  // Earlier filtered reads may already have built the payload_indexes.
   const StatusOr<Filter> parsed = CompileFilter(filter);
-  if (parsed.ok() && columns->Covers(*parsed, nullptr, {.end = UINT32_MAX})) return 0;
-  return count - std::min(count - 1, columns->scanned_count());
+  if (parsed.ok() && payload_indexes->Covers(*parsed, nullptr, {.end = UINT32_MAX})) return 0;
+  return count - std::min(count - 1, payload_indexes->scanned_count());
 }
 
 Status PayloadIndexer::Declare(const FilterRef& filter, FilterContext* filter_context) const {
@@ -89,8 +89,9 @@ void PayloadIndexer::SyncPayloadIndexes(const FilterRef& filter) {
           "shard {}: built payload indexes in {} ms", shard_id_.value(),
           std::chrono::duration_cast<std::chrono::milliseconds>(clock_->Now() - begin).count());
     }
-    MutexLock lock(prepared->columns_mutex);
-    if (prepared->columns == filter_context.columns) prepared->prepared_filter = filter;
+    MutexLock lock(prepared->payload_indexes_mutex);
+    if (prepared->payload_indexes == filter_context.payload_indexes)
+      prepared->prepared_filter = filter;
   };
   background_.Start(prepare, pool_);
 }
@@ -99,43 +100,46 @@ Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_
   filter_context->relocations_ended = state.relocations_ended;
   std::vector<std::string> sets;
   ForEachIdSet(filter_context->filter, [&](const std::string& name) { sets.push_back(name); });
-  filter_context->columns = state.Columns();
-  if (sets.empty() && filter_context->columns != nullptr) {
-    filter_context->view = filter_context->columns->Latest();
+  filter_context->payload_indexes = state.GetPayloadIndexes();
+  if (sets.empty() && filter_context->payload_indexes != nullptr) {
+    filter_context->view = filter_context->payload_indexes->Latest();
     if (filter_context->view != nullptr) return OkStatus();
   }
   MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state.failure);
-  filter_context->columns = state.Columns();
-  if (filter_context->columns == nullptr) {
-    filter_context->columns = std::make_shared<PayloadIndexes>(state.store.get(), memory_, clock_);
-    VECTRON_RETURN_IF_ERROR(filter_context->columns->AssignInitialVersions(*state.index));
+  filter_context->payload_indexes = state.GetPayloadIndexes();
+  if (filter_context->payload_indexes == nullptr) {
+    filter_context->payload_indexes =
+        std::make_shared<PayloadIndexes>(state.store.get(), memory_, clock_);
+    VECTRON_RETURN_IF_ERROR(filter_context->payload_indexes->AssignInitialVersions(*state.index));
     state.id_sets.Clear();
-    MutexLock columns_lock(state.columns_mutex);
-    state.columns = filter_context->columns;
+    MutexLock indexes_lock(state.payload_indexes_mutex);
+    state.payload_indexes = filter_context->payload_indexes;
   }
   if (sets.empty()) {
-    filter_context->view = filter_context->columns->PublishView(state.applied());
+    filter_context->view = filter_context->payload_indexes->PublishView(state.applied());
     return OkStatus();
   }
   StringMap<std::shared_ptr<const PayloadIndexes::VersionSet>> versions;
   for (const std::string& name : sets) {
-    auto found = state.id_sets.Find(name, state.store->database(), *filter_context->columns);
+    auto found =
+        state.id_sets.Find(name, state.store->database(), *filter_context->payload_indexes);
     if (!found.ok()) return state.RecordIfCorrupt(found.status());
     versions[name] = *std::move(found);
   }
   filter_context->view =
-      filter_context->columns->NewViewWithIdSets(std::move(versions), state.applied());
+      filter_context->payload_indexes->NewViewWithIdSets(std::move(versions), state.applied());
   return OkStatus();
 }
 
 Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filter_context) const {
-  // Only one build runs at a time. A waiting caller may find that it produced the needed columns.
+  // Only one build runs at a time. A waiting caller may find that it produced the needed
+  // payload_indexes.
   {
-    MutexLock lock(state.columns_mutex);
+    MutexLock lock(state.payload_indexes_mutex);
     if (state.is_building_columns) {
       while (state.is_building_columns) {
-        state.columns_built.WaitFor(state.columns_mutex, std::chrono::milliseconds(2));
+        state.columns_built.WaitFor(state.payload_indexes_mutex, std::chrono::milliseconds(2));
         VECTRON_RETURN_IF_ERROR(CheckBudget());
       }
       return OkStatus();
@@ -143,7 +147,7 @@ Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filt
     state.is_building_columns = true;
   }
   const Status status = RunColumnBuild(state, filter_context);
-  MutexLock lock(state.columns_mutex);
+  MutexLock lock(state.payload_indexes_mutex);
   state.is_building_columns = false;
   state.columns_built.NotifyAll();
   return status;
@@ -151,24 +155,26 @@ Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filt
 
 Status PayloadIndexer::RunColumnBuild(ShardState& state,
                                       const FilterContext& filter_context) const {
-  PayloadIndexes& columns = *filter_context.columns;
-  if (filter_context.declares_indexes) columns.Declare(filter_context.filter);
+  PayloadIndexes& payload_indexes = *filter_context.payload_indexes;
+  if (filter_context.declares_indexes) payload_indexes.Declare(filter_context.filter);
   PayloadIndexes::PendingColumns pending =
-      columns.BeginBuild(filter_context.filter, filter_context.values_path);
+      payload_indexes.BeginBuild(filter_context.filter, filter_context.values_path);
   FilterContext latest;
   latest.view = filter_context.view;
   for (;;) {
     const uint32_t end = pending.end();
-    VECTRON_RETURN_IF_ERROR(columns.AdvanceBuild(*latest.view, &pending));
+    VECTRON_RETURN_IF_ERROR(payload_indexes.AdvanceBuild(*latest.view, &pending));
     if (pending.end() - end <= kFinalCatchUpVersionsMax) break;
     VECTRON_RETURN_IF_ERROR(AcquireReadView(state, &latest));
-    if (latest.columns != filter_context.columns) return OkStatus();  // the indexes were replaced
+    if (latest.payload_indexes != filter_context.payload_indexes)
+      return OkStatus();  // the indexes were replaced
   }
   MutexLock lock(states_.apply_mutex());
   VECTRON_RETURN_IF_ERROR(state.failure);
-  if (state.Columns() != filter_context.columns) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(columns.AdvanceBuild(*columns.PublishView(state.applied()), &pending));
-  columns.FinishBuild(std::move(pending));
+  if (state.GetPayloadIndexes() != filter_context.payload_indexes) return OkStatus();
+  VECTRON_RETURN_IF_ERROR(
+      payload_indexes.AdvanceBuild(*payload_indexes.PublishView(state.applied()), &pending));
+  payload_indexes.FinishBuild(std::move(pending));
   return OkStatus();
 }
 

@@ -27,7 +27,7 @@ struct ShardState;
 // after it has caught up with all applied entries.
 //
 // Thread-safe. The apply mutex is held to create the indexes, to create a read view and for the
-// last round of a build. It is acquired before ShardState::columns_mutex.
+// last round of a build. It is acquired before ShardState::payload_indexes_mutex.
 class PayloadIndexer {
  public:
   // `states` and `background` must outlive this object. Stop `background` before destroying it.

@@ -493,29 +493,29 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
 // Runs after the store is written. If the process crashes in between, Replay repairs the index.
 Status Shard::ApplyToIndex(ShardState& state, const WriteStage& stage) {
   PointIndex& index = *state.index;
-  const std::shared_ptr<PayloadIndexes> columns = state.Columns();
+  const std::shared_ptr<PayloadIndexes> payload_indexes = state.GetPayloadIndexes();
   const Status status = stage.ForEachChange([&](const WriteStage::Change& change) -> Status {
     if (!change.exists) {
       index.Remove(change.id);
-      if (columns != nullptr) columns->Remove(change.id);
+      if (payload_indexes != nullptr) payload_indexes->Remove(change.id);
       return OkStatus();
     }
-    if (columns != nullptr) columns->Put(change.id, change.payload);
+    if (payload_indexes != nullptr) payload_indexes->Put(change.id, change.payload);
     if (change.vectors_changed) {
-      VECTRON_RETURN_IF_ERROR(index.Set(change.id, change.vectors, columns.get()));
-    } else if (columns != nullptr) {
-      index.ReportSlots(change.id, columns.get());
+      VECTRON_RETURN_IF_ERROR(index.Set(change.id, change.vectors, payload_indexes.get()));
+    } else if (payload_indexes != nullptr) {
+      index.ReportSlots(change.id, payload_indexes.get());
     }
     return OkStatus();
   });
-  if (columns != nullptr && stage.id_set_change().has_value()) {
+  if (payload_indexes != nullptr && stage.id_set_change().has_value()) {
     const Status cache_status = state.id_sets.ApplyChange(
-        *stage.id_set_change(), stage.state().applied(), state.store->database(), *columns);
+        *stage.id_set_change(), stage.state().applied(), state.store->database(), *payload_indexes);
     if (!cache_status.ok()) state.id_sets.Clear();  // the next reader will report the error
   }
-  if (columns != nullptr && (!status.ok() || columns->IsStale())) {
-    MutexLock lock(state.columns_mutex);
-    state.columns = nullptr;
+  if (payload_indexes != nullptr && (!status.ok() || payload_indexes->IsStale())) {
+    MutexLock lock(state.payload_indexes_mutex);
+    state.payload_indexes = nullptr;
     state.prepared_filter = {};
   }
   if (!status.ok()) {
@@ -523,7 +523,7 @@ Status Shard::ApplyToIndex(ShardState& state, const WriteStage& stage) {
                                         options_.shard.value()));
   }
   // Publish before the write is acknowledged, so that later filtered reads see it.
-  if (columns != nullptr) columns->EndWrites(stage.state().applied());
+  if (payload_indexes != nullptr) payload_indexes->EndWrites(stage.state().applied());
   state.index_applied.store(stage.state().applied().value(), std::memory_order_release);
   return OkStatus();
 }

@@ -106,8 +106,8 @@ auto ShardReader::ReadFrom(const FilterRef& filter, Read&& read,
     const Status serveable = state.CheckServeable();
     if (!serveable.ok()) return Result(serveable);
     // A snapshot restore may have replaced the prepared state.
-    const bool is_ready =
-        filter_context.columns != nullptr && state.Columns() == filter_context.columns;
+    const bool is_ready = filter_context.payload_indexes != nullptr &&
+                          state.GetPayloadIndexes() == filter_context.payload_indexes;
     if (!filter.empty() && !is_ready) continue;
     Result result = read(state, filter.empty() ? nullptr : &filter_context);
     if (!result.ok()) return Result(state.RecordIfCorrupt(result.status()));
@@ -147,14 +147,14 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   std::optional<PayloadIndexes::VersionSet> slots;
   PayloadIndexes::VersionSet selected;
   if (filter_context != nullptr) {
-    const PayloadIndexes& columns = *filter_context->columns;
+    const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
     VECTRON_ASSIGN_OR_RETURN(selected,
-                             columns.Select(filter_context->filter, *filter_context->view));
+                             payload_indexes.Select(filter_context->filter, *filter_context->view));
     explainer->SetMatching(selected.cardinality());
     explainer->EndPhase("filter");
     if (selected.isEmpty()) return std::vector<ScoredRecord>();
     options.filter_count = selected.cardinality();
-    slots = columns.SlotsOf(selected, number);
+    slots = payload_indexes.SlotsOf(selected, number);
   } else {
     explainer->SetMatching(state.point_count.load(std::memory_order_relaxed));
   }
@@ -171,7 +171,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     options.filter_slots = slots.has_value() ? &slots->roaring : nullptr;
     if (filter_context != nullptr && !slots.has_value()) {
       options.filter = [&, number](index::Slot slot) {
-        return filter_context->columns->Passes(selected, *filter_context->view, number, slot);
+        return filter_context->payload_indexes->Passes(selected, *filter_context->view, number,
+                                                       slot);
       };
     }
     const auto find = [&](const index::SearchOptions& search_options) {
@@ -198,7 +199,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     std::vector<PointId> rewritten;
     if (needs_recheck && slots.has_value()) {
       constexpr size_t kRewrittenMax = 100;
-      rewritten = filter_context->columns->RewrittenOf(selected, kRewrittenMax + 1);
+      rewritten = filter_context->payload_indexes->RewrittenOf(selected, kRewrittenMax + 1);
       if (rewritten.size() > kRewrittenMax) {
         slots.reset();
         continue;
@@ -419,7 +420,7 @@ StatusOr<ScrollPage> ShardReader::ScrollFiltered(const ShardState& state, const 
   const storage::Snapshot* const snapshot = filter_context.view->store.get();
   VECTRON_ASSIGN_OR_RETURN(
       const PayloadIndexes::VersionSet selected,
-      filter_context.columns->Select(filter_context.filter, *filter_context.view));
+      filter_context.payload_indexes->Select(filter_context.filter, *filter_context.view));
   explainer->SetMatching(selected.cardinality());
   explainer->EndPhase("filter");
   const size_t limit =
@@ -427,7 +428,8 @@ StatusOr<ScrollPage> ShardReader::ScrollFiltered(const ShardState& state, const 
   MemoryCharge memory;
   VECTRON_RETURN_IF_ERROR(
       memory.Add(std::min<uint64_t>(limit, selected.cardinality()) * sizeof(PointId)));
-  std::vector<PointId> ids = filter_context.columns->PointsOf(selected, query.from, limit + 1);
+  std::vector<PointId> ids =
+      filter_context.payload_indexes->PointsOf(selected, query.from, limit + 1);
   ScrollPage page;
   if (ids.size() > limit) {
     page.next = std::move(ids.back());
@@ -462,19 +464,20 @@ StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const 
   explainer->SetPlan(query.order_by.has_value() ? "order_by_field" : "sample");
   const auto read = [&](const ShardState& state,
                         const FilterContext* filter_context) -> StatusOr<ScrollPage> {
-    const PayloadIndexes& columns = *filter_context->columns;
+    const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
     const PayloadIndexes::ReadView& view = *filter_context->view;
     VECTRON_ASSIGN_OR_RETURN(const PayloadIndexes::VersionSet selected,
-                             columns.Select(filter_context->filter, view));
+                             payload_indexes.Select(filter_context->filter, view));
     explainer->SetMatching(selected.cardinality());
     explainer->EndPhase("filter");
     MemoryCharge memory;
     VECTRON_RETURN_IF_ERROR(memory.Add(std::min<uint64_t>(query.limit, selected.cardinality()) *
                                        sizeof(PayloadIndexes::OrderedPoint)));
-    VECTRON_ASSIGN_OR_RETURN(std::vector<PayloadIndexes::OrderedPoint> ordered,
-                             query.order_by.has_value()
-                                 ? columns.InOrder(*query.order_by, selected, view, query.limit)
-                                 : columns.Sample(*query.sample_seed, selected, query.limit));
+    VECTRON_ASSIGN_OR_RETURN(
+        std::vector<PayloadIndexes::OrderedPoint> ordered,
+        query.order_by.has_value()
+            ? payload_indexes.InOrder(*query.order_by, selected, view, query.limit)
+            : payload_indexes.Sample(*query.sample_seed, selected, query.limit));
     explainer->EndPhase("order");
     // There is no next page, so exceeding the size limit is an error.
     ReadMeter meter(limits);
@@ -531,7 +534,7 @@ StatusOr<uint64_t> ShardReader::Count(const FilterRef& filter) const {
         if (filter_context == nullptr) return state.point_count.load(std::memory_order_relaxed);
         VECTRON_ASSIGN_OR_RETURN(
             const PayloadIndexes::VersionSet selected,
-            filter_context->columns->Select(filter_context->filter, *filter_context->view));
+            filter_context->payload_indexes->Select(filter_context->filter, *filter_context->view));
         return selected.cardinality();
       });
 }
@@ -551,10 +554,11 @@ StatusOr<AggregationResult> ShardReader::AggregateField(const FieldAggregation& 
                                                         const ReadLimits& limits) const {
   const auto read = [&](const ShardState&,
                         const FilterContext* filter_context) -> StatusOr<AggregationResult> {
-    const PayloadIndexes& columns = *filter_context->columns;
+    const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
     VECTRON_ASSIGN_OR_RETURN(const PayloadIndexes::VersionSet selected,
-                             columns.Select(filter_context->filter, *filter_context->view));
-    return columns.Aggregate(aggregation, selected, *filter_context->view, limits.bytes_max);
+                             payload_indexes.Select(filter_context->filter, *filter_context->view));
+    return payload_indexes.Aggregate(aggregation, selected, *filter_context->view,
+                                     limits.bytes_max);
   };
   return ReadFrom(FilterOrAll(filter), read, &aggregation.path);
 }
@@ -567,11 +571,11 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
     index::SearchOptions options;
     PayloadIndexes::VersionSet selected;
     if (filter_context != nullptr) {
-      const PayloadIndexes& columns = *filter_context->columns;
-      VECTRON_ASSIGN_OR_RETURN(selected,
-                               columns.Select(filter_context->filter, *filter_context->view));
+      const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
+      VECTRON_ASSIGN_OR_RETURN(
+          selected, payload_indexes.Select(filter_context->filter, *filter_context->view));
       options.filter = [&, number](index::Slot slot) {
-        return columns.Holds(selected, number, slot);
+        return payload_indexes.Holds(selected, number, slot);
       };
     }
     MemoryCharge memory;

@@ -62,7 +62,7 @@ bool ShardState::DoIndexWork(size_t count_max) const {
 }
 
 ShardState::~ShardState() {
-  columns.reset();  // holds snapshots of the store
+  payload_indexes.reset();  // holds snapshots of the store
   index.reset();
   store.reset();
   if (!replaced) return;

@@ -123,7 +123,7 @@ struct ShardState {
   // until the shard is reopened, which repairs it.
   Status failure;
 
-  IdSetVersions id_sets;  // Refers to the version numbers in `columns`.
+  IdSetVersions id_sets;  // Refers to the version numbers in `payload_indexes`.
 
   // The next key that IndexRebuilder copies, or nullopt if it has copied all. Guarded by
   // StateHolder::apply_mutex().
@@ -155,17 +155,18 @@ struct ShardState {
 
   // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and
   // modified under StateHolder::apply_mutex().
-  std::shared_ptr<PayloadIndexes> Columns() const {
-    MutexLock lock(columns_mutex);
-    return columns;
+  std::shared_ptr<PayloadIndexes> GetPayloadIndexes() const {
+    MutexLock lock(payload_indexes_mutex);
+    return payload_indexes;
   }
-  mutable Mutex columns_mutex;
-  std::shared_ptr<PayloadIndexes> columns ABSL_GUARDED_BY(columns_mutex);
-  // True while missing columns are being built.
-  bool is_building_columns ABSL_GUARDED_BY(columns_mutex) = false;
+  mutable Mutex payload_indexes_mutex;
+  std::shared_ptr<PayloadIndexes> payload_indexes ABSL_GUARDED_BY(payload_indexes_mutex);
+  // True while missing payload_indexes are being built.
+  bool is_building_columns ABSL_GUARDED_BY(payload_indexes_mutex) = false;
   CondVar columns_built;
-  // The last filter that PayloadIndexer::SyncPayloadIndexes completed for the current `columns`.
-  FilterRef prepared_filter ABSL_GUARDED_BY(columns_mutex);
+  // The last filter that PayloadIndexer::SyncPayloadIndexes completed for the current
+  // `payload_indexes`.
+  FilterRef prepared_filter ABSL_GUARDED_BY(payload_indexes_mutex);
 
   // Guarded by Checkpointer's mutex.
   IndexCheckpoints checkpoints;

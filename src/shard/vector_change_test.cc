@@ -133,7 +133,7 @@ TEST_F(VectorChangeTest, CompactsAndExportsAfterARemoval) {
   std::atomic<bool> cancelled{false};
   Compaction compaction(shard_.get(), &cancelled);
   ASSERT_TRUE(compaction.Run().ok());
-  ASSERT_TRUE(compaction.CommitFence().ok());
+  ASSERT_TRUE(compaction.Commit().ok());
   EXPECT_TRUE(shard_->garbage().empty());
   EXPECT_EQ(HitCount("b"), 200);
 

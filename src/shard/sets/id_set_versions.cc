@@ -13,14 +13,15 @@ constexpr size_t kSetsMax = 256;
 }  // namespace
 
 StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
-    const std::string& name, const storage::Database& database, const PayloadIndexes& columns) {
+    const std::string& name, const storage::Database& database,
+    const PayloadIndexes& payload_indexes) {
   const IdSetReader reader(&database);
   VECTRON_ASSIGN_OR_RETURN(IdSetInfo set, reader.Require(name));
   const auto found = cached_.find(name);
   if (found != cached_.end() && found->second.set == set) {
     CachedSet& cached = found->second;
     cached.last_used = ++use_count_;
-    VECTRON_RETURN_IF_ERROR(CatchUp(reader, columns, &cached));
+    VECTRON_RETURN_IF_ERROR(CatchUp(reader, payload_indexes, &cached));
     cached.is_shared = true;
     return std::shared_ptr<const VersionSet>(cached.versions);
   }
@@ -28,7 +29,7 @@ StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
   cached.set = std::move(set);
   cached.is_shared = true;
   cached.last_used = ++use_count_;
-  VECTRON_RETURN_IF_ERROR(Fill(reader, columns, &cached));
+  VECTRON_RETURN_IF_ERROR(Fill(reader, payload_indexes, &cached));
   std::shared_ptr<const VersionSet> versions = cached.versions;
   if (found == cached_.end() && cached_.size() == kSetsMax) EvictLeastRecentlyUsed();
   cached_[name] = std::move(cached);
@@ -37,7 +38,7 @@ StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
 
 Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
                                   const storage::Database& database,
-                                  const PayloadIndexes& columns) {
+                                  const PayloadIndexes& payload_indexes) {
   const bool is_add = change.kind == ChangeIdSet::Kind::kAdd;
   if (!is_add && change.kind != ChangeIdSet::Kind::kRemove) {
     cached_.erase(change.name);
@@ -51,10 +52,10 @@ Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
   CachedSet& cached = found->second;
   // The change was rejected or had no effect.
   if (!now.has_value() || now->revision != index.value()) return OkStatus();
-  VECTRON_RETURN_IF_ERROR(CatchUp(reader, columns, &cached));
+  VECTRON_RETURN_IF_ERROR(CatchUp(reader, payload_indexes, &cached));
   VersionSet& versions = MutableVersions(&cached);
   for (const PointId& id : change.ids) {
-    const uint32_t version = columns.LatestOf(id);
+    const uint32_t version = payload_indexes.LatestOf(id);
     if (version == 0) {
       cached.may_grow |= is_add;
     } else if (is_add) {
@@ -67,32 +68,32 @@ Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
   return OkStatus();
 }
 
-Status IdSetVersions::Fill(const IdSetReader& reader, const PayloadIndexes& columns,
+Status IdSetVersions::Fill(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
                            CachedSet* cached) {
   std::vector<uint32_t> versions;
   versions.reserve(cached->set.count);
   VECTRON_RETURN_IF_ERROR(
       reader.ForEachId(cached->set, std::nullopt, [&](const PointId& id) -> StatusOr<bool> {
-        const uint32_t version = columns.LatestOf(id);
+        const uint32_t version = payload_indexes.LatestOf(id);
         if (version != 0) versions.push_back(version);
         cached->may_grow |= version == 0;
         return true;
       }));
   cached->versions = std::make_shared<VersionSet>(MakeVersionSet(std::move(versions)));
   cached->versions->runOptimize();
-  cached->end = columns.VersionsEnd();
+  cached->end = payload_indexes.VersionsEnd();
   return OkStatus();
 }
 
-Status IdSetVersions::CatchUp(const IdSetReader& reader, const PayloadIndexes& columns,
+Status IdSetVersions::CatchUp(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
                               CachedSet* cached) {
-  const uint32_t end = columns.VersionsEnd();
+  const uint32_t end = payload_indexes.VersionsEnd();
   for (uint32_t version = cached->end; version < end; ++version) {
     bool is_in = false;
-    if (const uint32_t before = columns.VersionBefore(version); before != 0) {
+    if (const uint32_t before = payload_indexes.VersionBefore(version); before != 0) {
       is_in = cached->versions->contains(before);
     } else if (cached->may_grow) {
-      VECTRON_ASSIGN_OR_RETURN(is_in, reader.Has(cached->set, columns.IdOf(version)));
+      VECTRON_ASSIGN_OR_RETURN(is_in, reader.Has(cached->set, payload_indexes.IdOf(version)));
     }
     if (is_in) MutableVersions(cached).add(version);
   }

@@ -27,11 +27,11 @@ class IdSetVersions {
   // Returns IdSetNotFound if the set does not exist.
   StatusOr<std::shared_ptr<const VersionSet>> Find(const std::string& name,
                                                    const storage::Database& database,
-                                                   const PayloadIndexes& columns);
+                                                   const PayloadIndexes& payload_indexes);
   // Applies `change`, which log entry `index` has already made to the store. This avoids rereading
   // the whole set when only some ids changed.
   Status ApplyChange(const ChangeIdSet& change, LogIndex index, const storage::Database& database,
-                     const PayloadIndexes& columns);
+                     const PayloadIndexes& payload_indexes);
 
  private:
   struct CachedSet {
@@ -44,10 +44,11 @@ class IdSetVersions {
     uint64_t last_used = 0;  // Value of use_count_, for LRU eviction.
   };
 
-  static Status Fill(const IdSetReader& reader, const PayloadIndexes& columns, CachedSet* cached);
+  static Status Fill(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
+                     CachedSet* cached);
   // Adds the versions created since the last call. Each inherits the membership of its previous
   // version, which requires that the set has not changed.
-  static Status CatchUp(const IdSetReader& reader, const PayloadIndexes& columns,
+  static Status CatchUp(const IdSetReader& reader, const PayloadIndexes& payload_indexes,
                         CachedSet* cached);
   // Returns the bitmap for modification, copying it first if a reader may hold it.
   static VersionSet& MutableVersions(CachedSet* cached);
