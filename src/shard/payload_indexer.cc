@@ -61,7 +61,7 @@ uint64_t PayloadIndexer::CountUnindexedPayloads(const FilterRef& filter) const {
   const uint64_t count = state->point_count.load(std::memory_order_relaxed);
   const std::shared_ptr<PayloadIndexes> payload_indexes = state->GetPayloadIndexes();
   if (count == 0 || payload_indexes == nullptr) return count;
-  // Earlier filtered reads may already have built the payload_indexes.
+  // Earlier filtered reads may already have built the columns.
   const StatusOr<Filter> parsed = CompileFilter(filter);
   if (parsed.ok() && payload_indexes->Covers(*parsed, nullptr, {.end = UINT32_MAX})) return 0;
   return count - std::min(count - 1, payload_indexes->scanned_count());
@@ -133,8 +133,7 @@ Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_
 }
 
 Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filter_context) const {
-  // Only one build runs at a time. A waiting caller may find that it produced the needed
-  // payload_indexes.
+  // Only one build runs at a time. A waiting caller may find that it produced the needed columns.
   {
     MutexLock lock(state.payload_indexes_mutex);
     if (state.is_building_columns) {

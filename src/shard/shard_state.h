@@ -161,7 +161,7 @@ struct ShardState {
   }
   mutable Mutex payload_indexes_mutex;
   std::shared_ptr<PayloadIndexes> payload_indexes ABSL_GUARDED_BY(payload_indexes_mutex);
-  // True while missing payload_indexes are being built.
+  // True while missing columns are being built.
   bool is_building_columns ABSL_GUARDED_BY(payload_indexes_mutex) = false;
   CondVar columns_built;
   // The last filter that PayloadIndexer::SyncPayloadIndexes completed for the current
