@@ -409,7 +409,7 @@ Status Node::RunMaintenance() {
 
 Status Node::PollStartup() {
   DiscoverPeers();
-  Status status = is_stateless_ ? FetchFirstMap() : worker_->Settled();
+  Status status = is_stateless_ ? FetchFirstMap() : worker_->ReadyOrBlocked();
   if (!is_stateless_ && IsTransientError(status)) {
     MaybeResumeFromCachedMap();
     // Report the more specific cause if it is known.

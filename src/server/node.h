@@ -93,8 +93,8 @@ class Node {
   Status Open();
 
   // Call repeatedly after Open. Returns OK once this node has finished the local startup of its
-  // replicas (Worker::Settled). Otherwise the error describes what is missing, and is also reported
-  // to clients.
+  // replicas (Worker::ReadyOrBlocked). Otherwise the error describes what is missing, and is also
+  // reported to clients.
   Status PollStartup();
 
   // Whether the node was removed from the cluster and holds no replicas. Call after `PollStartup`

@@ -14,7 +14,7 @@ vectron_library(vectron_storage
   DEPS vectron_base ${VECTRON_ROCKSDB})
 
 if(VECTRON_BUILD_TESTS)
-  # For the tests of everything that lives on a disk.
+  # Disk fault injection for tests.
   vectron_library(vectron_storage_testing
     SOURCES
       testing/faulty_disk.cc

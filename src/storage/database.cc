@@ -226,7 +226,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   // When a table is missing, RocksDB last tries LevelDB's ".ldb" extension and reports that name.
   // Restore the real one.
   for (size_t at; (at = message.find(".ldb")) != std::string::npos;) message.replace(at, 4, ".sst");
-  return Corruption(message + DescribeBadTables(options.dir, shared.env_));
+  return Corruption(message + DescribeUnreadableTables(options.dir, shared.env_));
 }
 
 Database::~Database() {

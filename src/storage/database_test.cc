@@ -329,8 +329,8 @@ TEST_F(DatabaseTest, FullDiskRejectsWritesButServesReadsAndResumes) {
   const Status flushed = db->Flush();
   EXPECT_EQ(ReasonOf(flushed), Reason::kDiskFull) << flushed;
   EXPECT_EQ(ReasonOf(db->BackgroundError()), Reason::kDiskFull);
-  const Status refused = Put(*db, kRecords, "during", "2");
-  EXPECT_EQ(ReasonOf(refused), Reason::kDiskFull) << refused;
+  const Status rejected = Put(*db, kRecords, "during", "2");
+  EXPECT_EQ(ReasonOf(rejected), Reason::kDiskFull) << rejected;
   EXPECT_EQ(Read(*db, kRecords, "before"), "1");
   EXPECT_EQ(*db->FreeBytes(), 0u);
 

@@ -102,7 +102,7 @@ std::string DescribeCorruption(const StoredFile& file, rocksdb::Env* env) {
   return file.is_blob ? DescribeBlobFile(file, env) : DescribeTable(file, env);
 }
 
-std::string DescribeBadTables(const std::string& dir, rocksdb::Env* env) {
+std::string DescribeUnreadableTables(const std::string& dir, rocksdb::Env* env) {
   std::vector<std::string> names;
   if (!env->GetChildren(dir, &names).ok()) return "";
   std::sort(names.begin(), names.end());

@@ -15,7 +15,7 @@ struct StoredFile;
 std::string DescribeCorruption(const StoredFile& file, rocksdb::Env* env);
 
 // Lists the tables in `dir` that cannot be opened, or returns "" if there are none. Used when a
-// database fails to open, because RocksDB blames the manifest for any corrupt table.
-std::string DescribeBadTables(const std::string& dir, rocksdb::Env* env);
+// database fails to open, because RocksDB reports any corrupt table as a manifest error.
+std::string DescribeUnreadableTables(const std::string& dir, rocksdb::Env* env);
 
 }  // namespace vectron::storage

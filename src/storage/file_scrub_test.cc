@@ -68,7 +68,7 @@ class FileScrubTest : public ::testing::Test {
     return {};
   }
 
-  void Flip(const std::string& path, uint64_t offset) const {
+  void FlipByte(const std::string& path, uint64_t offset) const {
     std::fstream file(path, std::ios::in | std::ios::out | std::ios::binary);
     file.seekg(static_cast<std::streamoff>(offset));
     const char byte = static_cast<char>(file.get());
@@ -110,11 +110,11 @@ TEST_F(FileScrubTest, ReadsIntactFilesOnceInBoundedSteps) {
 TEST_F(FileScrubTest, DetectsFlippedByteAndReportsFile) {
   for (const StoredFile& file : Files()) {
     for (uint64_t at = 0; at < file.size_bytes; at += 1 + file.size_bytes / 25) {
-      Flip(file.path, at);
+      FlipByte(file.path, at);
       const Status status = VerifyFiles(*database_);
       EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << at << ": " << status;
       EXPECT_THAT(std::string(status.message()), HasSubstr(file.path));
-      Flip(file.path, at);
+      FlipByte(file.path, at);
     }
   }
   EXPECT_TRUE(VerifyFiles(*database_).ok());
@@ -126,32 +126,32 @@ TEST_F(FileScrubTest, ReportsOffsetOfCorruption) {
   constexpr uint64_t kFileHeader = 30;
   const uint64_t record_bytes = 32 + KeyOf(0).size() + kVectorBytes;
   const uint64_t third = kFileHeader + 2 * record_bytes;
-  Flip(blob.path, third + 500);
+  FlipByte(blob.path, third + 500);
   EXPECT_THAT(std::string(VerifyFiles(*database_).message()),
               HasSubstr("in the value at offset " + std::to_string(third)));
-  Flip(blob.path, third + 500);
-  Flip(blob.path, third + 9);  // The value length.
+  FlipByte(blob.path, third + 500);
+  FlipByte(blob.path, third + 9);  // The value length.
   EXPECT_THAT(std::string(VerifyFiles(*database_).message()),
               HasSubstr("in the header of the value at offset " + std::to_string(third)));
-  Flip(blob.path, third + 9);
+  FlipByte(blob.path, third + 9);
   for (const StoredFile& file : Files()) {
     if (file.is_blob) continue;
-    Flip(file.path, 5);
+    FlipByte(file.path, 5);
     EXPECT_THAT(std::string(VerifyFiles(*database_).message()), HasSubstr("offset 0"));
-    Flip(file.path, 5);
+    FlipByte(file.path, 5);
   }
 }
 
 TEST_F(FileScrubTest, OnlyReadsOfCorruptDataFail) {
   const StoredFile blob = BlobFile();
-  Flip(blob.path, 30 + 100);  // Within the first value.
+  FlipByte(blob.path, 30 + 100);  // Within the first value.
   ASSERT_TRUE(TryOpen().ok());
   const auto corrupt = database_->Get(kVectorsFamily, KeyOf(0));
   EXPECT_EQ(ReasonOf(corrupt.status()), Reason::kCorruption) << corrupt.status();
   EXPECT_THAT(std::string(corrupt.status().message()), HasSubstr(options_.dir));
   EXPECT_EQ(**database_->Get(kVectorsFamily, KeyOf(1)), std::string(kVectorBytes, 'a'));
   for (const StoredFile& file : Files()) {
-    if (!file.is_blob) Flip(file.path, 5);  // Within the only data block.
+    if (!file.is_blob) FlipByte(file.path, 5);  // Within the only data block.
   }
   ASSERT_TRUE(TryOpen().ok());
   EXPECT_EQ(ReasonOf(database_->Get(kRecordsFamily, KeyOf(7)).status()), Reason::kCorruption);
@@ -176,9 +176,9 @@ TEST_F(FileScrubTest, OpenRejectsMissingResizedOrCorruptFiles) {
     expect_rejected();
     fs::copy_file(backup, file.path);
     if (!file.is_blob) {
-      Flip(file.path, file.size_bytes - 3);  // the footer's magic number
+      FlipByte(file.path, file.size_bytes - 3);  // the footer's magic number
       expect_rejected();
-      Flip(file.path, file.size_bytes - 3);
+      FlipByte(file.path, file.size_bytes - 3);
     }
     ASSERT_TRUE(TryOpen().ok());
   }

@@ -14,8 +14,8 @@ namespace {
 
 namespace fs = std::filesystem;
 
-Status ErrorAt(std::string_view what, const std::string& path, std::error_code error) {
-  const std::string message = fmt::format("cannot {} {}: {}", what, path, error.message());
+Status ErrorAt(std::string_view action, const std::string& path, std::error_code error) {
+  const std::string message = fmt::format("cannot {} {}: {}", action, path, error.message());
   const bool full = error == std::errc::no_space_on_device || error.value() == EDQUOT;
   return full ? MakeError(Reason::kDiskFull, message) : Internal(message);
 }

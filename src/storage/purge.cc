@@ -16,8 +16,8 @@ namespace {
 
 // Purges a family in three phases, each of which skips the files that it need not rewrite:
 //
-// 1. Merge all levels into the last, so that deletions meet the values that they hide.
-// 2. Rewrite the tables that may still hold hidden values, which a snapshot once protected.
+// 1. Merge all levels into the last, so that tombstones are compacted with the values they delete.
+// 2. Rewrite the tables that may still hold obsolete values, which a snapshot once protected.
 // 3. Move the live values out of the blob files with garbage, as many files at a time as fit.
 //
 // Every step is a complete RocksDB compaction, so a purge that fails keeps the space that it freed.

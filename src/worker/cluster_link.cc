@@ -19,9 +19,9 @@ constexpr std::chrono::milliseconds kRetryMax{1000};
 constexpr int kFreshHeartbeats = 3;
 // Inspecting all replicas is expensive. While nothing changes, the poll interval is longer and
 // grows with the number of replicas.
-constexpr std::chrono::milliseconds kQuietPoll{200};
-constexpr std::chrono::milliseconds kQuietPollMax{1000};
-constexpr std::chrono::milliseconds kQuietPollPerReplica{2};
+constexpr std::chrono::milliseconds kIdlePoll{200};
+constexpr std::chrono::milliseconds kIdlePollMax{1000};
+constexpr std::chrono::milliseconds kIdlePollPerReplica{2};
 
 }  // namespace
 
@@ -38,13 +38,13 @@ void ClusterLink::ScheduleAfter(Duration delay, void (ClusterLink::*step)()) {
   });
 }
 
-template <typename Take>
-auto ClusterLink::OnTimerThread(Take take) {
-  return [weak = weak_from_this(), take](const auto& response) {
+template <typename Handler>
+auto ClusterLink::OnTimerThread(Handler handler) {
+  return [weak = weak_from_this(), handler](const auto& response) {
     const std::shared_ptr<ClusterLink> self = weak.lock();
     if (self == nullptr) return;
-    self->environment_.timers->RunAfter(Duration::zero(), [self, take, response] {
-      if (!self->stopped_) take(*self, response);
+    self->environment_.timers->RunAfter(Duration::zero(), [self, handler, response] {
+      if (!self->stopped_) handler(*self, response);
     });
   };
 }
@@ -82,7 +82,7 @@ void ClusterLink::OnRegistered(const StatusOr<cluster::RegisterResponse>& respon
     status = Internal(fmt::format("registered with cluster {}, but this node belongs to cluster {}",
                                   response->cluster_id, cluster_id_));
   }
-  const Status before = Registered();
+  const Status before = RegistrationStatus();
   // A temporary placement outage does not undo an earlier registration.
   if (status.ok() || !before.ok() || ReasonOf(status) == Reason::kInvalidArgument) {
     MutexLock lock(mutex_);
@@ -95,13 +95,13 @@ void ClusterLink::OnRegistered(const StatusOr<cluster::RegisterResponse>& respon
   }
   retry_delay_ = {};
   cluster_id_ = response->cluster_id;
-  known_generation_ = sent_generation.number;
+  acked_generation_ = sent_generation.number;
   if (environment_.on_generation) environment_.on_generation(sent_generation);
   // When registering again, the map is already being watched.
   if (environment_.lifecycle->map_version() == 0) FetchMap();
 }
 
-Status ClusterLink::Registered() const {
+Status ClusterLink::RegistrationStatus() const {
   MutexLock lock(mutex_);
   return registered_;
 }
@@ -127,7 +127,7 @@ void ClusterLink::WatchMap() {
       }));
 }
 
-void ClusterLink::CatchUp() {
+void ClusterLink::FetchMissedMap() {
   environment_.placement->GetMap(
       environment_.clock->Now() + kCallTimeout,
       OnTimerThread([](ClusterLink& self, const auto& map) { self.ApplyMap(map); }));
@@ -146,17 +146,17 @@ bool ClusterLink::ApplyMap(const StatusOr<cluster::ClusterMapPtr>& map) {
   if ((*map)->version <= environment_.lifecycle->map_version()) return false;
   environment_.lifecycle->Apply(*map);
   if (environment_.on_map) environment_.on_map(*map);
-  InspectSoon();
+  ScheduleReplicaCheck();
   return true;
 }
 
-void ClusterLink::Poll() { ScheduleAfter(Inspect(), &ClusterLink::Poll); }
+void ClusterLink::Poll() { ScheduleAfter(CheckReplicas(), &ClusterLink::Poll); }
 
-void ClusterLink::InspectSoon() {
-  if (std::exchange(is_inspection_queued_, true)) return;
+void ClusterLink::ScheduleReplicaCheck() {
+  if (std::exchange(is_check_queued_, true)) return;
   environment_.timers->RunAfter(Duration::zero(), [self = shared_from_this()] {
-    self->is_inspection_queued_ = false;
-    if (!self->stopped_) self->Inspect();
+    self->is_check_queued_ = false;
+    if (!self->stopped_) self->CheckReplicas();
   });
 }
 
@@ -164,12 +164,12 @@ void ClusterLink::CommitFence(const HostedShard& hosted) {
   if (hosted.shard->fence().version() >= hosted.info.fence.version()) return;
   const shard::DescriptionPtr description = hosted.shard->description();
   if (description == nullptr || !fencing_.insert(hosted.info.id).second) return;
-  // Every change of vectors raises the fence. They are sent even if they match the description,
-  // because the log may hold a change that this replica has not applied yet.
-  const bool may_change =
+  // Adding or removing a vector raises the fence. The vectors are sent even if they match the
+  // description, because the log may hold a change that this replica has not applied yet.
+  const bool has_vector_changes =
       IsEnabled(feature::kVectorChanges, environment_.lifecycle->cluster_version());
   const std::vector<VectorConfig>* const vectors =
-      may_change ? &hosted.collection->vectors : nullptr;
+      has_vector_changes ? &hosted.collection->vectors : nullptr;
   environment_.host->Propose(
       hosted.group(),
       {{},
@@ -178,19 +178,19 @@ void ClusterLink::CommitFence(const HostedShard& hosted) {
       environment_.clock->Now() + kCallTimeout,
       OnTimerThread([shard = hosted.info.id](ClusterLink& self, const auto& applied) {
         self.fencing_.erase(shard);
-        if (applied.ok()) self.InspectSoon();  // otherwise the next poll retries
+        if (applied.ok()) self.ScheduleReplicaCheck();  // otherwise the next poll retries
       }));
 }
 
-Duration ClusterLink::Inspect() {
+Duration ClusterLink::CheckReplicas() {
   std::map<ShardId, ReplicaSummary> summary;
   bool all_have_leader = true;
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const auto status = environment_.host->GetStatus(hosted->group());
-    ReplicaSummary& now = summary[hosted->info.id];
+    ReplicaSummary& current = summary[hosted->info.id];
     all_have_leader &= status.ok() && status->leader.has_value();
     if (!status.ok()) continue;
-    now = SummaryOf(*hosted, *status);
+    current = SummaryOf(*hosted, *status);
     if (status->is_leader) CommitFence(*hosted);
     if (environment_.clock->Now() < map_is_fresh_until_)
       environment_.reconciler->Reconcile(hosted, *status);
@@ -201,16 +201,17 @@ Duration ClusterLink::Inspect() {
                            DestroyedReplicas() != reported_destroyed_;
   const bool is_due = environment_.clock->Now() >= next_heartbeat_;
   has_unreported_changes_ = has_changes && heartbeat_in_flight_;
-  if (Registered().ok() && (has_changes || is_due) && !heartbeat_in_flight_.exchange(true)) {
+  if (RegistrationStatus().ok() && (has_changes || is_due) &&
+      !heartbeat_in_flight_.exchange(true)) {
     SendHeartbeat(std::move(summary));
   }
-  if (Registered().ok() && Generation().number != known_generation_) Register();
+  if (RegistrationStatus().ok() && Generation().number != acked_generation_) Register();
   const ShardLifecycle::Counts counts = environment_.lifecycle->Count();
-  const bool is_quiet = all_have_leader && !has_changes && counts.opening == 0 &&
-                        counts.destroying == 0 && environment_.reconciler->IsIdle();
-  const auto quiet_poll =
-      std::clamp(static_cast<int>(replica_count) * kQuietPollPerReplica, kQuietPoll, kQuietPollMax);
-  return is_quiet ? std::max(options_.poll, quiet_poll) : options_.poll;
+  const bool is_idle = all_have_leader && !has_changes && counts.opening == 0 &&
+                       counts.destroying == 0 && environment_.reconciler->IsIdle();
+  const auto idle_poll =
+      std::clamp(static_cast<int>(replica_count) * kIdlePollPerReplica, kIdlePoll, kIdlePollMax);
+  return is_idle ? std::max(options_.poll, idle_poll) : options_.poll;
 }
 
 std::vector<cluster::Tombstone> ClusterLink::DestroyedReplicas() const {
@@ -285,15 +286,15 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
     self->heartbeat_in_flight_ = false;
     if (self->stopped_) return;
     if (response.ok()) {
-      if (self->has_unreported_changes_) self->InspectSoon();
+      if (self->has_unreported_changes_) self->ScheduleReplicaCheck();
       const uint64_t local_version = self->environment_.lifecycle->map_version();
       const uint64_t before = std::exchange(self->newest_map_version_, response->map_version);
       if (response->map_version <= local_version) {
         self->map_is_fresh_until_ =
             self->heartbeat_sent_ + kFreshHeartbeats * self->options_.heartbeat;
       } else if (local_version != 0 && local_version < before) {
-        // The node that serves the watch may have been removed from placement without noticing.
-        self->CatchUp();
+        // The watch is stale: its server may have been removed from the placement group.
+        self->FetchMissedMap();
       }
       for (const cluster::LeaderTransfer& transfer : response->transfers) {
         self->environment_.reconciler->Transfer(transfer);

@@ -44,7 +44,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
     std::function<std::vector<cluster::Tombstone>()> destroyed;
     std::function<cluster::StoreGeneration()> generation;
     std::function<void(const cluster::StoreGeneration&)> on_generation;
-    std::function<bool()> is_full;
+    std::function<bool()> is_full;  // Whether the disk or memory is too full to accept more data.
   };
 
   ClusterLink(Options options, const Environment& environment);
@@ -54,7 +54,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
 
   // Returns OK once registered, otherwise the last error. INVALID_ARGUMENT, which may also occur
   // after registration, means that placement has permanently rejected this node.
-  Status Registered() const;
+  Status RegistrationStatus() const;
   // Returns the heartbeat reports of the serving replicas.
   std::vector<cluster::ReplicaReport> Replicas() const;
 
@@ -72,10 +72,10 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   static cluster::ReplicaReport ReportOf(const HostedShard& hosted, const ReplicaSummary& summary);
 
   void ScheduleAfter(Duration delay, void (ClusterLink::*step)());
-  // Returns a callback that runs take(link, response) on the timer thread, unless the link has been
-  // stopped or destroyed.
-  template <typename Take>
-  auto OnTimerThread(Take take);
+  // Returns a callback that runs handler(link, response) on the timer thread, unless the link has
+  // been stopped or destroyed.
+  template <typename Handler>
+  auto OnTimerThread(Handler handler);
   void Register();
   void OnRegistered(const StatusOr<cluster::RegisterResponse>& response,
                     const cluster::StoreGeneration& sent_generation);
@@ -84,16 +84,16 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   void WatchMap();
   // Fetches the map directly when the watch has missed a version that the placement leader
   // reported.
-  void CatchUp();
+  void FetchMissedMap();
   // Applies the map. Returns false on an error, or if the map is from another cluster or is not
   // new.
   bool ApplyMap(const StatusOr<cluster::ClusterMapPtr>& map);
   void Poll();
   // Reconciles the replicas and sends a heartbeat if one is due. Returns the time until the next
   // poll.
-  Duration Inspect();
-  // Schedules Inspect without waiting for the next poll. Calls are coalesced.
-  void InspectSoon();
+  Duration CheckReplicas();
+  // Schedules CheckReplicas without waiting for the next poll. Calls are coalesced.
+  void ScheduleReplicaCheck();
   // Proposes the map's fence to a shard that this node leads, unless it is already applied.
   void CommitFence(const HostedShard& hosted);
   // Returns the tombstones whose replicas have been completely removed from this node.
@@ -108,10 +108,10 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   // Accessed only on the timer thread.
   std::string cluster_id_;
   bool is_registering_ = false;
-  bool is_inspection_queued_ = false;
+  bool is_check_queued_ = false;
   bool has_unreported_changes_ = false;  // A change was found while a heartbeat was in flight.
   std::set<ShardId> fencing_;            // Shards with a fence proposal in flight.
-  uint64_t known_generation_ = 0;        // The generation that placement has acknowledged.
+  uint64_t acked_generation_ = 0;        // The generation that placement has acknowledged.
   std::map<ShardId, ReplicaSummary> reported_;
   uint64_t reported_map_version_ = 0;
   std::vector<cluster::Tombstone> reported_destroyed_;

@@ -73,27 +73,27 @@ TEST_F(ClusterTest, CachedMapReopensReplicasButCreatesNone) {
   ASSERT_TRUE(Upsert(kShard, {MakePoint(1)}).ok());
   placement_.SetDown(true);
   const auto last = std::make_shared<const cluster::ClusterMap>(placement_.map());
-  const NodeId back(2);
-  Kill(back);
-  Start(back);
-  EXPECT_FALSE(WorkerOf(back).Settled().ok());
-  WorkerOf(back).Resume(last);
-  EXPECT_TRUE(WaitUntil([&] { return WorkerOf(back).Settled().ok(); }));
+  const NodeId restarted(2);
+  Kill(restarted);
+  Start(restarted);
+  EXPECT_FALSE(WorkerOf(restarted).ReadyOrBlocked().ok());
+  WorkerOf(restarted).Resume(last);
+  EXPECT_TRUE(WaitUntil([&] { return WorkerOf(restarted).ReadyOrBlocked().ok(); }));
   Kill(NodeId(3));
   ASSERT_TRUE(Upsert(kShard, {MakePoint(2)}).ok());
-  EXPECT_EQ(PointsAt(back, kShard), 2);
+  EXPECT_EQ(PointsAt(restarted, kShard), 2);
 
   // A replica that lost its data may have been removed since. It must not be recreated and vote.
   std::filesystem::remove_all(DirOf(NodeId(3)));
   Start(NodeId(3));
   WorkerOf(NodeId(3)).Resume(last);
-  EXPECT_TRUE(WorkerOf(NodeId(3)).Settled().ok());
+  EXPECT_TRUE(WorkerOf(NodeId(3)).ReadyOrBlocked().ok());
   EXPECT_EQ(ReasonOf(Count(NodeId(3), kShard).status()), Reason::kUnavailable);
   EXPECT_FALSE(HasReplicaDir(NodeId(3), 103));
 
   placement_.SetDown(false);
   placement_.SetCollections({});
-  EXPECT_TRUE(WaitUntil([&] { return !HasReplicaDir(back, 102); }))
+  EXPECT_TRUE(WaitUntil([&] { return !HasReplicaDir(restarted, 102); }))
       << "the worker should follow the map again";
 }
 

@@ -18,7 +18,7 @@ constexpr uint64_t kSmallStoreBytes = 4 << 20;
 constexpr double kLargeFraction = 0.2;
 
 // Returns the garbage fraction of the vectors or of the store, whichever is larger.
-double GarbageFraction(const CompactionSchedule::Observed& replica) {
+double GarbageFraction(const CompactionSchedule::ReplicaStats& replica) {
   const auto fraction = [](uint64_t part, uint64_t total) {
     return static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(total, 1));
   };
@@ -29,7 +29,7 @@ double GarbageFraction(const CompactionSchedule::Observed& replica) {
 
 }  // namespace
 
-bool CompactionSchedule::IsDue(const Observed& replica, TimePoint now, Duration delay_max) {
+bool CompactionSchedule::IsDue(const ReplicaStats& replica, TimePoint now, Duration delay_max) {
   if (garbage_.empty()) first_seen_ = now;
   if (std::exchange(garbage_, replica.garbage) != replica.garbage) last_grown_ = now;
   if (garbage_.empty()) return false;

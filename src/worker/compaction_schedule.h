@@ -12,7 +12,7 @@ namespace vectron::worker {
 // replica's size, up to a limit. Not thread-safe.
 class CompactionSchedule {
  public:
-  struct Observed {
+  struct ReplicaStats {
     shard::Garbage garbage;
     uint64_t vector_count = 0;  // Live vectors only.
     uint64_t store_bytes = 0;   // Files and memtables, including garbage.
@@ -21,7 +21,7 @@ class CompactionSchedule {
 
   // Call every few seconds. Use a new schedule after each compaction. Garbage is due at the latest
   // `delay_max` after it was first seen.
-  bool IsDue(const Observed& replica, TimePoint now, Duration delay_max);
+  bool IsDue(const ReplicaStats& replica, TimePoint now, Duration delay_max);
 
  private:
   shard::Garbage garbage_;

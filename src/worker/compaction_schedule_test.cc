@@ -10,7 +10,7 @@ namespace {
 int SecondsUntilDue(uint64_t deleted, uint64_t deleted_per_second, bool is_memory_full = false,
                     uint64_t store_bytes = 1 << 30, Duration delay_max = std::chrono::minutes(5)) {
   CompactionSchedule schedule;
-  CompactionSchedule::Observed replica{
+  CompactionSchedule::ReplicaStats replica{
       {.vector_count = deleted}, 1'000'000, store_bytes, is_memory_full};
   for (int second = 0; second < 86'400; ++second) {
     const TimePoint now = TimePoint() + std::chrono::seconds(1000 + second);
@@ -22,7 +22,7 @@ int SecondsUntilDue(uint64_t deleted, uint64_t deleted_per_second, bool is_memor
 
 TEST(CompactionSchedule, NothingIsDueWithoutGarbage) { EXPECT_EQ(SecondsUntilDue(0, 0, true), -1); }
 
-TEST(CompactionSchedule, MuchGarbageIsDueSoonEvenIfDeletesContinue) {
+TEST(CompactionSchedule, HighGarbageRatioIsDueSoonEvenIfDeletesContinue) {
   EXPECT_EQ(SecondsUntilDue(300'000, 0), 10);
   EXPECT_EQ(SecondsUntilDue(300'000, 1), 60);
 }

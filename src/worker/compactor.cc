@@ -19,7 +19,8 @@ constexpr std::chrono::seconds kRunTime{10};
 // After an automatic run, the thread pauses for as long as the run took, up to this limit, unless
 // memory is full.
 constexpr Duration kPauseMax = std::chrono::minutes(1);
-// Lets the shards of a dropped collection share one purge of the log.
+// Delays purging the log entries of destroyed groups, so that all shards of a dropped collection
+// share one purge.
 constexpr std::chrono::seconds kAbandonedDelay{10};
 // How long to wait for lagging replicas and snapshot transfers. The timeout for a requested
 // compaction exceeds the minute for which an interrupted transfer is kept.
@@ -111,12 +112,12 @@ void Compactor::Tick() {
     if (garbage.empty() || !hosted->shard->Serveable()) continue;
     Replica& replica = replicas_[hosted->info.id] = previous[hosted->info.id];
     const ShardStats stats = hosted->shard->Stats();
-    const CompactionSchedule::Observed observed{
+    const CompactionSchedule::ReplicaStats replica_stats{
         .garbage = garbage,
         .vector_count = stats.indexed_vector_count + stats.unindexed_vector_count,
         .store_bytes = stats.store_bytes + hosted->shard->StoreStats().memtable_bytes,
         .is_memory_full = is_memory_full};
-    if (!replica.due_since && replica.schedule.IsDue(observed, now, delay_max_)) {
+    if (!replica.due_since && replica.schedule.IsDue(replica_stats, now, delay_max_)) {
       replica.due_since = now;
     }
     has_work |= replica.due_since.has_value();

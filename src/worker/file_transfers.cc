@@ -149,7 +149,7 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   {
     VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
-    // This node's map may be older or newer than the backup's, so the request names the vectors.
+    // This node's map may be older or newer than the backup's, so the request lists the vectors.
     VECTRON_ASSIGN_OR_RETURN(const shard::Description expected,
                              shard::DecodeDescription(request.data));
     const shard::DescriptionPtr description = hosted->shard->description();
@@ -157,7 +157,7 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
       return MakeError(Reason::kUnavailable,
                        "the shard's vectors differ from those of its collection");
     }
-    // The store's files are hard-linked, but the index is written anew.
+    // The store's files are hard-linked, but the index is written in full.
     VECTRON_RETURN_IF_ERROR(storage::RequireFreeSpace(
         options_.dir, hosted->shard->Stats().index_bytes + options_.disk_reserve_bytes));
     VECTRON_ASSIGN_OR_RETURN(const shard::StateHash saved, hosted->shard->ExportSnapshot(dir));
@@ -168,7 +168,7 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
       return MakeError(Reason::kUnavailable, "the shard's vectors changed during the export");
     }
     response->point_count = saved.point_count;
-    // Otherwise, a corrupt file would get a valid hash, and only a restore would find out.
+    // Otherwise, a corrupt file would get a valid hash, and only a restore would detect it.
     VECTRON_RETURN_IF_ERROR(hosted->shard->VerifyFiles([&] { return CheckActive(request); }));
   }
   VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> paths, ListFilesUnder(dir));

@@ -56,13 +56,13 @@ void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
                        });
 }
 
-void MembershipReconciler::OnStep(ShardId shard, const char* what, const Status& status) {
+void MembershipReconciler::OnStep(ShardId shard, const char* step, const Status& status) {
   MutexLock lock(mutex_);
   Work& work = work_[shard];
   work.is_in_progress = false;
   if (status.ok()) return;
   work.not_before = clock_->Now() + options_.retry_delay;
-  VECTRON_LOG_DEBUG("worker: shard {}: {}: {}", shard.value(), what, status.ToString());
+  VECTRON_LOG_DEBUG("worker: shard {}: {}: {}", shard.value(), step, status.ToString());
 }
 
 bool MembershipReconciler::IsIdle() const {

@@ -48,8 +48,8 @@ class MembershipReconciler : public std::enable_shared_from_this<MembershipRecon
     TimePoint not_before;
   };
 
-  // Called when a step completes. `what` describes it for logging.
-  void OnStep(ShardId shard, const char* what, const Status& status);
+  // Called when a step completes. `step` describes it for logging.
+  void OnStep(ShardId shard, const char* step, const Status& status);
 
   const Options options_;
   const Clock* const clock_;

@@ -80,7 +80,7 @@ bool ReplicaDirectories::Exists(const ReplicaKey& key) const {
   return fs::exists(PathOf(key), error) || error;
 }
 
-Status ReplicaDirectories::TakeOver(const ReplicaKey& key, ReplicaId from) const {
+Status ReplicaDirectories::RenameFrom(const ReplicaKey& key, ReplicaId from) const {
   const ReplicaKey old{key.shard, from};
   if (!Exists(old)) return OkStatus();
   if (from == ReplicaId()) {

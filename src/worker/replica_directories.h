@@ -25,7 +25,7 @@ class ReplicaDirectories {
   explicit ReplicaDirectories(std::string dir) : dir_(std::move(dir)) {}
 
   // Lists the replicas on disk. Replica id 0 denotes a legacy directory named after the shard
-  // alone; see TakeOver. Returns INVALID_ARGUMENT for an unexpected subdirectory and INTERNAL for
+  // alone; see RenameFrom. Returns INVALID_ARGUMENT for an unexpected subdirectory and INTERNAL for
   // I/O errors.
   StatusOr<std::vector<ReplicaKey>> List() const;
 
@@ -34,7 +34,7 @@ class ReplicaDirectories {
 
   // Renames the directory of replica `from` of the same shard to that of `key`. Idempotent. The
   // default for `from` is the legacy directory.
-  Status TakeOver(const ReplicaKey& key, ReplicaId from = ReplicaId()) const;
+  Status RenameFrom(const ReplicaKey& key, ReplicaId from = ReplicaId()) const;
 
   // Returns the id of the cluster in which the replica joined its group, or "" if it has not
   // joined. A replica that has joined must have a Raft log, or it could contradict its earlier

@@ -65,14 +65,15 @@ Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
 }
 
 // The map's fence can be ahead of the log's: briefly, on a full disk, or after a forced recovery.
-// Such a write must wait, because only apply can tell whether an earlier attempt of it succeeded.
+// Such a write must wait, because only apply can determine whether an earlier attempt of it
+// succeeded.
 Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
   if (hosted.info.fence.Admits(stamp) || !hosted.shard->fence().Admits(stamp)) return OkStatus();
   return MakeError(Reason::kUnavailable, "the shard is committing a metadata change");
 }
 
-// Around a change of vectors, this node's map and the shard briefly disagree, and either may reject
-// a request that is valid for the gateway. Makes such an error retryable.
+// While a vector is added or removed, this node's map and the shard briefly differ, and either may
+// reject a request that is valid for the gateway. Makes such an error retryable.
 Status RetryIfVectorsDiffer(Status status, const HostedShard& hosted) {
   if (ReasonOf(status) != Reason::kInvalidArgument || !hosted.IsChangingVectors()) return status;
   return MakeError(Reason::kUnavailable, "the shard is changing its vectors");
@@ -169,7 +170,7 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
 // Returns the memory that a write's points and sparse indices need, if each index is a new term.
 // That can be many times their size in the log entry, which is all that the host accounts for.
 uint64_t ExpansionBytes(const WriteOp& op) {
-  // The headroom covers this many points, which spares most writes a reservation.
+  // The memory headroom covers this many points, so most writes need no reservation.
   constexpr size_t kUncountedPoints = 1'024;
   uint64_t bytes = 0;
   std::map<std::string_view, absl::flat_hash_set<uint32_t>> terms;  // by vector name
@@ -267,8 +268,9 @@ void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> 
   if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));
   StatusOr<Duration> delay = Admit(request.op, **hosted, request.deadline);
-  // Local resource limits do not matter on a follower. Propose, so that the host names the leader.
-  if ((!delay.ok() || *delay > Duration::zero()) && !Leads(**hosted)) delay = Duration::zero();
+  // Local resource limits do not matter on a follower. Propose, to get NOT_LEADER with a leader
+  // hint.
+  if ((!delay.ok() || *delay > Duration::zero()) && !IsLeader(**hosted)) delay = Duration::zero();
   if (!delay.ok()) return finish(delay.status());
 
   auto call = std::make_shared<WriteCall>(
@@ -291,7 +293,7 @@ StatusOr<Duration> RequestHandler::Admit(const WriteOp& op, const HostedShard& h
   return environment_.admission->DelayOf(hosted.shard->IndexingBacklog(), deadline);
 }
 
-bool RequestHandler::Leads(const HostedShard& hosted) const {
+bool RequestHandler::IsLeader(const HostedShard& hosted) const {
   const auto group = environment_.host->GetStatus(hosted.group());
   return group.ok() && group->is_leader;
 }
@@ -305,7 +307,7 @@ Status RequestHandler::CheckCaughtUp(const HostedShard& hosted) const {
 
 void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
   uint64_t reserved_bytes = ExpansionBytes(call->request.op);
-  if (reserved_bytes > 0 && environment_.memory != nullptr && Leads(*call->hosted)) {
+  if (reserved_bytes > 0 && environment_.memory != nullptr && IsLeader(*call->hosted)) {
     const Status reserved = environment_.memory->Reserve(reserved_bytes);
     if (!reserved.ok()) return call->responder(Annotate(reserved, "indexing these points"));
   } else {
@@ -327,7 +329,7 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
                                shard::EncodeCommand(call->request.op, header),
                                DiskSpaceUseOf(call->request.op)};
   call->request.op = WriteOp();  // free its memory
-  // The followers' reports of free memory do not reflect the other writes in flight either.
+  // Include the other writes in flight, which the followers' reported free memory does not reflect.
   if (reserved_bytes > 0) proposal.expansion_bytes = expansion_bytes_ += reserved_bytes;
   environment_.host->Propose(
       call->hosted->group(), std::move(proposal), call->request.deadline,
@@ -380,7 +382,7 @@ void RequestHandler::AwaitReadIndex(const HostedShard& hosted, const cluster::Re
 }
 
 template <typename Response, typename Body>
-std::optional<StatusOr<Response>> RequestHandler::Attempt(const cluster::ReadOptions& read,
+std::optional<StatusOr<Response>> RequestHandler::TryRead(const cluster::ReadOptions& read,
                                                           bool is_small, const Body& body) const {
   const uint64_t work_max = std::min(limits_.read_work_max, read.work_max.value_or(UINT64_MAX));
   Budget budget({.work_max = is_small ? std::min(work_max, kSmallReadWork) : work_max,
@@ -439,7 +441,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
 
   const auto run = [this, validate, execute](const HostedShard& at, const Request& r,
                                              LogIndex index, bool is_small) {
-    return Attempt<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
+    return TryRead<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
       // Check again now that all range and fence changes up to the read index are applied.
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
       if (!at.shard->fence().Admits(r.route.catalog)) return Fenced();
@@ -610,7 +612,7 @@ void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkRe
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
   const shard::DescriptionPtr description = (*hosted)->shard->description();
-  // A blank replica cannot be the leader either.
+  // An uninitialized replica cannot be the leader.
   if (description == nullptr) {
     return finish(MakeError(Reason::kUnavailable,
                             "this replica has not yet received the shard's description"));
@@ -627,7 +629,7 @@ void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkRe
 }
 
 // A request that follows a mark has a deadline that is sized for reading the whole shard. A replica
-// that is cut off from its leader, and so never applies the mark, should fail sooner.
+// that is partitioned from its leader, and so never applies the mark, should fail sooner.
 Deadline RequestHandler::CatchUpDeadline(const cluster::ReadOptions& read) const {
   constexpr std::chrono::seconds kCatchUpTimeout{30};
   return std::min(read.deadline, environment_.clock->Now() + kCatchUpTimeout);
@@ -674,7 +676,7 @@ void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::Co
                         "this worker is already verifying another replica; retry later"));
         }
         const bool submitted = self->environment_.background->TrySubmit([self, call] {
-          StatusOr<cluster::ContentHash> hash = self->VerifyNow(*call);
+          StatusOr<cluster::ContentHash> hash = self->RunVerification(*call);
           self->is_verifying_ = false;
           call->responder(std::move(hash));
         });
@@ -684,7 +686,7 @@ void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::Co
       });
 }
 
-StatusOr<cluster::ContentHash> RequestHandler::VerifyNow(const VerifyCall& call) const {
+StatusOr<cluster::ContentHash> RequestHandler::RunVerification(const VerifyCall& call) const {
   const auto check_cancelled = [&]() -> Status {
     if (environment_.tracker->closed()) return ShuttingDown();
     return CheckReadActive(call.request.read, environment_.clock->Now());

@@ -94,7 +94,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   Status TranslateGroupError(const Status& status, ShardId shard) const;
 
   void Propose(const std::shared_ptr<WriteCall>& call);
-  bool Leads(const HostedShard& hosted) const;
+  bool IsLeader(const HostedShard& hosted) const;
   // Returns UNAVAILABLE if this replica is so far behind that reads of any consistency level should
   // go to another one.
   Status CheckCaughtUp(const HostedShard& hosted) const;
@@ -105,9 +105,9 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   template <typename Request, typename Response, typename Validate, typename Execute>
   void Read(Operation operation, Request request, Callback<Response> done, Validate validate,
             Execute execute);
-  // Runs `body` within the read's budget. Returns nullopt if `is_small` turns out to be wrong.
+  // Runs `body` within the read's budget. Returns nullopt if a small read exceeds the small budget.
   template <typename Response, typename Body>
-  std::optional<StatusOr<Response>> Attempt(const cluster::ReadOptions& read, bool is_small,
+  std::optional<StatusOr<Response>> TryRead(const cluster::ReadOptions& read, bool is_small,
                                             const Body& body) const;
   // Queues an attempt at `run(shard, request, index, is_small)` and responds with its result.
   template <typename Call, typename Run>
@@ -119,7 +119,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
                       Callback<LogIndex> done);
 
   // Runs a verification. Called on a background thread.
-  StatusOr<cluster::ContentHash> VerifyNow(const VerifyCall& call) const;
+  StatusOr<cluster::ContentHash> RunVerification(const VerifyCall& call) const;
   Deadline CatchUpDeadline(const cluster::ReadOptions& read) const;
 
   const Limits limits_;

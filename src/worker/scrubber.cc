@@ -21,7 +21,7 @@ void Scrubber::Tick() {
     const Duration since = std::min<Duration>(now - last_tick_.value_or(now), kCreditMax);
     last_tick_ = now;
     if (is_reading_) return;
-    hosted = Choose(now);
+    hosted = PickNextShard(now);
     if (hosted == nullptr) return;
     bytes_max = static_cast<uint64_t>(static_cast<double>(options_.bytes_per_second_max) *
                                       std::chrono::duration<double>(since).count());
@@ -33,7 +33,7 @@ void Scrubber::Tick() {
   is_reading_ = false;
 }
 
-HostedShardPtr Scrubber::Choose(TimePoint now) {
+HostedShardPtr Scrubber::PickNextShard(TimePoint now) {
   const std::vector<HostedShardPtr> all = table_->All();
   std::map<ShardId, Schedule> schedules;
   HostedShardPtr selected;
@@ -83,7 +83,7 @@ void Scrubber::Read(const HostedShardPtr& hosted, uint64_t bytes_max) {
   Schedule& schedule = found->second;
   schedule.is_in_progress = false;
   schedule.due = schedule.begun + options_.interval;
-  schedule.passed = clock_->Now();
+  schedule.last_completed = clock_->Now();
 }
 
 Scrubber::Stats Scrubber::GetStats() const {
@@ -91,10 +91,10 @@ Scrubber::Stats Scrubber::GetStats() const {
   MutexLock lock(mutex_);
   Stats stats = stats_;
   for (const auto& [shard, schedule] : schedules_) {
-    if (!schedule.passed.has_value()) continue;
+    if (!schedule.last_completed.has_value()) continue;
     stats.oldest_pass_age =
         std::max(stats.oldest_pass_age,
-                 std::chrono::duration_cast<std::chrono::seconds>(now - *schedule.passed));
+                 std::chrono::duration_cast<std::chrono::seconds>(now - *schedule.last_completed));
   }
   return stats;
 }

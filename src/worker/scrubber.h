@@ -44,11 +44,11 @@ class Scrubber {
     TimePoint due;
     TimePoint begun;
     bool is_in_progress = false;
-    std::optional<TimePoint> passed;
+    std::optional<TimePoint> last_completed;
   };
 
   // Synchronizes schedules_ with the table. Returns the shard to scrub next, or null.
-  HostedShardPtr Choose(TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  HostedShardPtr PickNextShard(TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Read(const HostedShardPtr& hosted, uint64_t bytes_max);
 
   const Options options_;

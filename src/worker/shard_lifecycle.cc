@@ -108,8 +108,8 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
       continue;
     tombstones_.push_back(tombstone);
     const ReplicaKey key{ShardId(tombstone.group.value()), tombstone.replica};
-    // A log may exist without a directory. It belongs to this replica if the shard has no other
-    // here.
+    // A log may exist without a directory. It belongs to this replica unless this node has another
+    // replica of the shard.
     const bool has_log = !HasEntryOf(key.shard) && environment_.host->HasLog(GroupOf(key.shard));
     if (!has_log && !entries_.contains(key) && !entries_.contains({key.shard, ReplicaId()})) {
       continue;
@@ -121,10 +121,10 @@ void ShardLifecycle::LoadDesiredState(const cluster::ClusterMap& map) {
 }
 
 ShardLifecycle::Entry& ShardLifecycle::EntryOf(const ReplicaKey& key) {
-  auto unnamed = entries_.extract(ReplicaKey{key.shard, ReplicaId()});
-  if (!unnamed.empty() && !entries_.contains(key)) {
-    unnamed.key() = key;
-    entries_.insert(std::move(unnamed));
+  auto legacy = entries_.extract(ReplicaKey{key.shard, ReplicaId()});
+  if (!legacy.empty() && !entries_.contains(key)) {
+    legacy.key() = key;
+    entries_.insert(std::move(legacy));
   }
   return entries_[key];
 }
@@ -161,7 +161,7 @@ void ShardLifecycle::AdvanceRange(Entries::iterator it, Entries::iterator end) {
 
 void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
   if (stopping_ || entry->state == State::kOpening || entry->state == State::kDestroying ||
-      entry->state == State::kHandingOver) {
+      entry->state == State::kConverting) {
     return;
   }
   if (entry->is_tombstoned) {
@@ -172,25 +172,26 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
   }
   if (entry->successor != ReplicaId()) {
     if (entry->state == State::kServing) RemoveFromTable(key);
-    entry->state = State::kHandingOver;
-    Submit([this, key, successor = entry->successor] { HandOver(key, successor); });
+    entry->state = State::kConverting;
+    Submit([this, key, successor = entry->successor] { ConvertToSuccessor(key, successor); });
     return;
   }
   if (!entry->desired.has_value()) {
-    if (entry->state == State::kIdle && entry->exists && !std::exchange(entry->is_stray, true)) {
+    if (entry->state == State::kIdle && entry->exists &&
+        !std::exchange(entry->is_unassigned, true)) {
       VECTRON_LOG_WARN("worker: {} is not in the cluster map; leaving {} untouched", NameOf(key),
                        directories_.PathOf(key));
     }
     return;
   }
   if (entry->state == State::kServing) {
-    const HostedShardPtr now = environment_.table->Find(key.shard);
-    VECTRON_CHECK(now != nullptr);
+    const HostedShardPtr hosted = environment_.table->Find(key.shard);
+    VECTRON_CHECK(hosted != nullptr);
     const DesiredState& desired = *entry->desired;
-    if (now->info != desired.info || *now->collection != *desired.collection ||
-        now->index_filter != desired.index_filter) {
+    if (hosted->info != desired.info || *hosted->collection != *desired.collection ||
+        hosted->index_filter != desired.index_filter) {
       environment_.table->Put(std::make_shared<const HostedShard>(HostedShard{
-          desired.info, now->replica, desired.collection, now->shard, desired.index_filter}));
+          desired.info, hosted->replica, desired.collection, hosted->shard, desired.index_filter}));
     }
     return;
   }
@@ -206,7 +207,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
 void ShardLifecycle::RemoveFromTable(const ReplicaKey& key) {
   const HostedShardPtr hosted = environment_.table->Find(key.shard);
   VECTRON_CHECK(hosted != nullptr && hosted->replica == key.replica);
-  leaving_shards_[key] = hosted->shard;
+  removed_shards_[key] = hosted->shard;
   environment_.table->Remove(key.shard);
 }
 
@@ -256,22 +257,22 @@ Status ShardLifecycle::CheckLocalState(const ReplicaKey& key, const DesiredState
     return Corruption(fmt::format("{} was a member of its group, but its Raft log is missing",
                                   directories_.PathOf(key)));
   }
-  const bool is_first = desired.info.epoch.conf_version == 1;
-  if (is_first || desired.state == cluster::ReplicaState::kJoining) return OkStatus();
+  const bool is_initial_member = desired.info.epoch.conf_version == 1;
+  if (is_initial_member || desired.state == cluster::ReplicaState::kJoining) return OkStatus();
   return Corruption(
       fmt::format("{} is a member of its group, but this node has no data for it", NameOf(key)));
 }
 
 StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
                                                       const DesiredState& desired) {
-  VECTRON_RETURN_IF_ERROR(directories_.TakeOver(key));
-  const bool is_first = desired.info.epoch.conf_version == 1;
+  VECTRON_RETURN_IF_ERROR(directories_.RenameFrom(key));
+  const bool is_initial_member = desired.info.epoch.conf_version == 1;
   shard::ShardOptions options;
   options.shard = key.shard;
   options.dir = directories_.PathOf(key);
   options.description = {desired.collection->vectors, desired.info.range,
                          desired.info.epoch.version};
-  options.joins = !is_first;
+  options.joins = !is_initial_member;
   options.unindexed_scan_max = options_.unindexed_scan_max;
   // The log is created last, and a tombstoned replica is never opened (see the class comment), so
   // if the log exists, the shard's files must exist too.
@@ -279,7 +280,7 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   VECTRON_RETURN_IF_ERROR(CheckLocalState(key, desired, options.must_exist));
   // Creating a shard requires free disk space.
   if (!options.must_exist) {
-    VECTRON_RETURN_IF_ERROR(Annotate(environment_.check_growth(), "cannot create a new shard"));
+    VECTRON_RETURN_IF_ERROR(Annotate(environment_.check_disk_space(), "cannot create a new shard"));
   }
   VECTRON_ASSIGN_OR_RETURN(std::shared_ptr<shard::Shard> shard,
                            shard::Shard::Open(options, environment_.shard));
@@ -289,9 +290,9 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   group.tenant = TenantOf(desired.collection->name);
   group.successor_of = desired.successor_of;
   // A replica that was added later learns the members from its leader.
-  if (is_first) group.initial_members = DesiredMembers(desired.info);
+  if (is_initial_member) group.initial_members = DesiredMembers(desired.info);
   VECTRON_RETURN_IF_ERROR(environment_.host->StartGroup(group, shard));
-  // retried at the next startup on failure
+  // If this fails, it is retried at the next startup.
   const Status recorded = directories_.RecordCluster(key, cluster_id());
   if (!recorded.ok()) VECTRON_LOG_WARN("worker: {}", recorded.ToString());
   return std::make_shared<const HostedShard>(HostedShard{
@@ -383,7 +384,7 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
       VECTRON_LOG_WARN("worker: not deleting {}: it belongs to another cluster",
                        directories_.PathOf(key));
     } else {
-      status = directories_.TakeOver(key);
+      status = directories_.RenameFrom(key);
       if (status.ok()) status = directories_.Remove(key);
     }
   }
@@ -413,13 +414,13 @@ void ShardLifecycle::DeleteLog(const ReplicaKey& key) {
 }
 
 bool ShardLifecycle::IsInUse(const ReplicaKey& key) {
-  const auto leaving = leaving_shards_.find(key);
-  if (leaving != leaving_shards_.end() && !leaving->second.expired()) return true;
-  leaving_shards_.erase(key);
+  const auto leaving = removed_shards_.find(key);
+  if (leaving != removed_shards_.end() && !leaving->second.expired()) return true;
+  removed_shards_.erase(key);
   return false;
 }
 
-void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId successor) {
+void ShardLifecycle::ConvertToSuccessor(const ReplicaKey& key, ReplicaId successor) {
   Status status = environment_.host->StopGroup(GroupOf(key.shard));
   // SHARD_NOT_FOUND means that the group was not running, or that this is a retry.
   if (ReasonOf(status) == Reason::kShardNotFound) status = OkStatus();
@@ -428,16 +429,16 @@ void ShardLifecycle::HandOver(const ReplicaKey& key, ReplicaId successor) {
     MutexLock lock(mutex_);
     in_use = IsInUse(key);
   }
-  if (status.ok() && !in_use) status = directories_.TakeOver({key.shard, successor}, key.replica);
+  if (status.ok() && !in_use) status = directories_.RenameFrom({key.shard, successor}, key.replica);
   if (!status.ok()) {
     VECTRON_LOG_WARN("worker: cannot convert {} into replica {}: {}", NameOf(key),
                      successor.value(), status.ToString());
   }
   if (in_use || !status.ok()) {
-    return ScheduleAfter(in_use ? kInUseDelay : options_.retry_delay,
-                         [key, successor](ShardLifecycle* self) {
-                           self->Submit([self, key, successor] { self->HandOver(key, successor); });
-                         });
+    return ScheduleAfter(
+        in_use ? kInUseDelay : options_.retry_delay, [key, successor](ShardLifecycle* self) {
+          self->Submit([self, key, successor] { self->ConvertToSuccessor(key, successor); });
+        });
   }
   VECTRON_LOG_WARN("worker: unsafe recovery: {} continues as replica {}, the shard's only member",
                    NameOf(key), successor.value());
@@ -487,11 +488,11 @@ Status ShardLifecycle::NotServingError(ShardId shard) const {
                    fmt::format("{}: {}", context, std::string(entry->failure.message())));
 }
 
-Status ShardLifecycle::Ready() const { return CheckAllServing(/*ignore_stuck=*/false); }
+Status ShardLifecycle::Ready() const { return CheckAllServing(/*ignore_blocked=*/false); }
 
-Status ShardLifecycle::Settled() const { return CheckAllServing(/*ignore_stuck=*/true); }
+Status ShardLifecycle::ReadyOrBlocked() const { return CheckAllServing(/*ignore_blocked=*/true); }
 
-Status ShardLifecycle::CheckAllServing(bool ignore_stuck) const {
+Status ShardLifecycle::CheckAllServing(bool ignore_blocked) const {
   MutexLock lock(mutex_);
   if (map_version_ == 0 && !has_resumed_) {
     return MakeError(Reason::kUnavailable, "the worker has not seen the cluster map yet");
@@ -502,7 +503,7 @@ Status ShardLifecycle::CheckAllServing(bool ignore_stuck) const {
     if (!entry.failure.ok()) {
       const Status error =
           Annotate(entry.failure, fmt::format("shard {} cannot serve", key.shard.value()));
-      if (!ignore_stuck) return error;
+      if (!ignore_blocked) return error;
       if (entry.HasFailed() || ReasonOf(error) == Reason::kDiskFull) continue;
       return MakeError(Reason::kUnavailable, std::string(error.message()));
     }

@@ -52,7 +52,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     ShardTable* table = nullptr;
     shard::ShardEnvironment shard;
     // Returns an error if the disk has no space for new data.
-    std::function<Status()> check_growth = [] { return OkStatus(); };
+    std::function<Status()> check_disk_space = [] { return OkStatus(); };
   };
 
   ShardLifecycle(Options options, const Environment& environment);
@@ -91,7 +91,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   Status Ready() const;
   // Like Ready, but ignores replicas that waiting will not fix: those that need disk space, and
   // those in Failures. The error is always UNAVAILABLE.
-  Status Settled() const;
+  Status ReadyOrBlocked() const;
 
   // A replica that cannot serve. Transient failures are reported only after several attempts.
   struct Failure {
@@ -120,7 +120,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     kServing,
     kFailed,
     kDestroying,
-    kHandingOver,  // Being converted into its successor.
+    kConverting,  // Being converted into its successor.
   };
   struct DesiredState {
     cluster::ShardInfo info;
@@ -133,13 +133,13 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     State state = State::kIdle;
     bool exists = false;  // The replica may have data on disk or in the log.
     bool is_tombstoned = false;
-    bool is_stray = false;  // Absent from the map, and a warning was logged.
+    bool is_unassigned = false;  // Absent from the map, and a warning was logged.
     std::optional<DesiredState> desired;
     ReplicaId successor;  // The replica that takes over its data, or 0.
     Status failure;
     int failure_count = 0;  // Failures since it last opened successfully.
 
-    // Whether the replica has failed permanently, or too often for another retry to be promising.
+    // Whether the replica has failed permanently, or repeatedly.
     bool HasFailed() const;
   };
   using Entries = std::map<ReplicaKey, Entry>;
@@ -152,7 +152,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   Entry& EntryOf(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasEntryOf(ShardId shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasOtherReplicaOfShard(const ReplicaKey& key) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  Status CheckAllServing(bool ignore_stuck) const;
+  Status CheckAllServing(bool ignore_blocked) const;
 
   // Starts the next step toward the entry's desired state.
   void Advance(const ReplicaKey& key, Entry* entry) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -178,7 +178,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   void DeleteLog(const ReplicaKey& key);
   // Returns true if a request still holds a shard that was removed from the table.
   bool IsInUse(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void HandOver(const ReplicaKey& key, ReplicaId successor);
+  void ConvertToSuccessor(const ReplicaKey& key, ReplicaId successor);
 
   const Options options_;
   const Environment environment_;
@@ -193,7 +193,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
       ABSL_GUARDED_BY(mutex_);  // This node's tombstones only.
   Entries entries_ ABSL_GUARDED_BY(mutex_);
   // Shards that were removed from the table but may still be in use by requests.
-  std::map<ReplicaKey, std::weak_ptr<shard::Shard>> leaving_shards_ ABSL_GUARDED_BY(mutex_);
+  std::map<ReplicaKey, std::weak_ptr<shard::Shard>> removed_shards_ ABSL_GUARDED_BY(mutex_);
   ThreadPool pool_;  // Declared last because its tasks use the other members.
 };
 

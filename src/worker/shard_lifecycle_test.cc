@@ -33,7 +33,7 @@ TEST_F(ShardLifecycleTest, CorruptShardStopsServingWithoutAffectingOthers) {
   for (const auto& file : std::filesystem::recursive_directory_iterator(ReplicaDirOf(16))) {
     if (file.path().extension() == ".blob") corrupted = file.path().string();
   }
-  std::fstream(corrupted, std::ios::in | std::ios::out | std::ios::binary).seekp(60) << "damage";
+  std::fstream(corrupted, std::ios::in | std::ios::out | std::ios::binary).seekp(60) << "broken";
 
   options_.scrub_first_delay = milliseconds(0);
   StartWorker();
@@ -78,7 +78,8 @@ TEST_F(ShardLifecycleTest, ShardWaitingForDiskSpaceDoesNotBlockOthers) {
   placement_.SetCollections({Collection("a", {16}), Collection("b", {17})});
   options_.disk_reserve_bytes = uint64_t{1} << 60;
   StartWorker();
-  ASSERT_TRUE(WaitUntil([&] { return worker_->Settled().ok(); })) << worker_->Settled();
+  ASSERT_TRUE(WaitUntil([&] { return worker_->ReadyOrBlocked().ok(); }))
+      << worker_->ReadyOrBlocked();
   EXPECT_EQ(*Count(16), 1u);
   EXPECT_EQ(ReasonOf(worker_->Ready()), Reason::kDiskFull) << worker_->Ready();
   const Status waiting = Count(17).status();
@@ -191,8 +192,8 @@ TEST_F(ShardLifecycleTest, DropInterruptedAfterLogRemovalIsCompleted) {
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
   {
-    consensus::FakeHost half(kNode, disk_);
-    ASSERT_TRUE(half.DestroyGroup(GroupOf(ShardId(16))).ok());
+    consensus::FakeHost offline_host(kNode, disk_);
+    ASSERT_TRUE(offline_host.DestroyGroup(GroupOf(ShardId(16))).ok());
   }
   std::filesystem::remove_all(ReplicaDirOf(16) + "/CURRENT");  // some files were deleted too
   placement_.SetCollections({});
@@ -217,10 +218,10 @@ TEST_F(ShardLifecycleTest, ShardMissingFromMapIsLeftUntouched) {
   StartWith({Collection("a", {16}), Collection("b", {17})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
-  testing::FakePlacement empty_fake;
-  empty_fake.SetCollections({Collection("b", {17})});
+  testing::FakePlacement other_placement;
+  other_placement.SetCollections({Collection("b", {17})});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
-  worker_ = *Worker::Start(options_, {&SystemClock(), host_.get(), &empty_fake, &metrics_});
+  worker_ = *Worker::Start(options_, {&SystemClock(), host_.get(), &other_placement, &metrics_});
   ASSERT_TRUE(WaitUntil([&] { return worker_->Ready().ok(); })) << worker_->Ready();
   EXPECT_EQ(ReasonOf(Count(16).status()), Reason::kShardNotFound);
   EXPECT_TRUE(std::filesystem::exists(ReplicaDirOf(16)));
@@ -274,8 +275,8 @@ TEST_F(ShardLifecycleTest, ReplicaWithoutLogIsReplacedNotRecreated) {
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   Crash();
   {
-    consensus::FakeHost empty_fake(kNode, disk_);
-    ASSERT_TRUE(empty_fake.DestroyGroup(GroupOf(ShardId(16))).ok());
+    consensus::FakeHost offline_host(kNode, disk_);
+    ASSERT_TRUE(offline_host.DestroyGroup(GroupOf(ShardId(16))).ok());
   }
   StartWorker();
   ASSERT_TRUE(WaitUntil([&] { return ReasonOf(worker_->Ready()) == Reason::kCorruption; }));
@@ -310,7 +311,8 @@ TEST_F(ShardLifecycleTest, MemberWithoutLocalDataIsNotRecreated) {
   EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
   EXPECT_FALSE(std::filesystem::exists(ReplicaDirOf(16)));
   // The node can still serve its other shards.
-  ASSERT_TRUE(WaitUntil([&] { return worker_->Settled().ok(); })) << worker_->Settled();
+  ASSERT_TRUE(WaitUntil([&] { return worker_->ReadyOrBlocked().ok(); }))
+      << worker_->ReadyOrBlocked();
 }
 
 TEST_F(ShardLifecycleTest, UnexpectedDirectoryFailsStartup) {

@@ -55,7 +55,7 @@ class ShardReplica final : public SimMachine {
   void RequestFlush() override {
     if (IsPoweredOff()) return;
     shard_->RequestFlush();
-    Settle();
+    WaitForBackgroundTasks();
   }
   StatusOr<LogIndex> SaveSnapshot(const std::string& dir) override {
     if (IsPoweredOff()) return PoweredOffError();
@@ -77,17 +77,17 @@ class ShardReplica final : public SimMachine {
  private:
   static Status PoweredOffError() { return MakeError(Reason::kUnavailable, "the power is off"); }
   bool IsPoweredOff() const { return shard_ == nullptr; }
-  // Waits for earlier tasks. The pool has one thread and runs tasks in order.
-  void Settle() const {
+  // Waits for earlier tasks. The pool has one thread and submitted tasks in order.
+  void WaitForBackgroundTasks() const {
     Mutex mutex;
     CondVar changed;
     bool is_done = false;
-    const bool runs = environment_.background->TrySubmit([&] {
+    const bool submitted = environment_.background->TrySubmit([&] {
       MutexLock lock(mutex);
       is_done = true;
       changed.NotifyAll();
     });
-    VECTRON_CHECK(runs);
+    VECTRON_CHECK(submitted);
     MutexLock lock(mutex);
     while (!is_done) changed.Wait(mutex);
   }
@@ -159,7 +159,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
                         : std::nullopt;
   }
 
-  void Forget() {
+  void ResetModel() {
     model_ = Model();
     commands_.clear();
   }
@@ -170,8 +170,8 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
     CommandHeader header;
     if (random->Below(3) == 0) header.range_version = 2 + random->Below(3);
     if (random->Below(2) == 0) header.description = description_;
-    const bool may_leave_out = !std::holds_alternative<UpsertPoints>(op) && seen.value() > 0;
-    if (may_leave_out && random->Below(3) == 0) {
+    const bool may_skip = !std::holds_alternative<UpsertPoints>(op) && seen.value() > 0;
+    if (may_skip && random->Below(3) == 0) {
       header.not_after = seen.value() - std::min(seen.value() - 1, random->Below(30));
     }
     return EncodeCommand(op, header);
@@ -179,23 +179,23 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
 
   // Removes the points that are missing or were written after `not_after`.
   void SkipNewerPoints(uint64_t not_after, WriteOp* write) const {
-    const auto is_left_out = [&](const PointId& id) {
+    const auto is_skipped = [&](const PointId& id) {
       const auto stored = model_.points().find(id);
       return stored == model_.points().end() || stored->second.version > not_after;
     };
     std::visit(
         [&](auto& op) {
           if constexpr (requires { op.ids; }) {
-            std::erase_if(op.ids, is_left_out);
+            std::erase_if(op.ids, is_skipped);
           } else if constexpr (std::is_same_v<std::decay_t<decltype(op)>, UpdateVectors>) {
-            std::erase_if(op.points, [&](const Point& point) { return is_left_out(point.id); });
+            std::erase_if(op.points, [&](const Point& point) { return is_skipped(point.id); });
           }
         },
         *write);
   }
 
   DescriptionPtr description_;
-  const testing::ManualClock clock_;  // Never advances, so no time-based work runs.
+  const testing::ManualClock clock_;  // Never advances, so no time-based work submitted.
   int replica_count_ = 0;
   std::set<std::string> commands_;
 };
@@ -204,13 +204,13 @@ constexpr uint64_t kParts = 3;
 constexpr uint64_t kSeeds = 6;
 
 TEST_F(ShardSimulationTest, TheSameSeedGivesTheSameRun) {
-  const auto tally = [this] {
-    Forget();
+  const auto run_once = [this] {
+    ResetModel();
     vectron::testing::RandomRun run(1, this);
     EXPECT_EQ(run.Run(), std::nullopt);
     return run.GetStats();
   };
-  EXPECT_EQ(tally(), tally());
+  EXPECT_EQ(run_once(), run_once());
 }
 
 class ShardSeedsTest : public ShardSimulationTest,
@@ -218,7 +218,7 @@ class ShardSeedsTest : public ShardSimulationTest,
 
 TEST_P(ShardSeedsTest, AllReplicasMatchModel) {
   vectron::testing::ForSeeds(GetParam(), kParts, kSeeds, [this](uint64_t seed) {
-    Forget();
+    ResetModel();
     return vectron::testing::RandomRun(seed, this).Run();
   });
 }

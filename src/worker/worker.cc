@@ -31,7 +31,7 @@ constexpr std::chrono::seconds kMaintenancePeriod{1};
 // Maintaining even an idle shard has a cost, so the interval grows with the number of shards.
 constexpr std::chrono::milliseconds kMaintenancePeriodPerShard{10};
 
-int OrCores(int count) { return count > 0 ? count : UsableCores(); }
+int CountOrCores(int count) { return count > 0 ? count : UsableCores(); }
 
 class WorkerImpl final : public Worker {
  public:
@@ -42,11 +42,11 @@ class WorkerImpl final : public Worker {
 
   Status Begin();
 
-  Status Membership() const override;
+  Status MembershipStatus() const override;
   std::vector<cluster::ReplicaReport> Replicas() const override { return link_->Replicas(); }
   void Resume(const cluster::ClusterMapPtr& map) override { lifecycle_->Resume(map); }
   Status Ready() const override;
-  Status Settled() const override;
+  Status ReadyOrBlocked() const override;
   void Stop(Deadline deadline) override {
     Shutdown(deadline, ShardLifecycle::StopMode::kMakeDurable);
   }
@@ -87,7 +87,7 @@ class WorkerImpl final : public Worker {
  private:
   void Shutdown(Deadline deadline, ShardLifecycle::StopMode mode);
   // Returns OK if the shard has finished replaying and its group has a leader.
-  Status Check(const HostedShard& hosted) const;
+  Status CheckServing(const HostedShard& hosted) const;
   // Runs once a second. Checks the disk and calls MaintainShards when it is due.
   void RunMaintenance();
   // Starts the shards' background work and updates the gauges.
@@ -106,7 +106,7 @@ class WorkerImpl final : public Worker {
   Compactor compactor_;
   Scrubber scrubber_;
   ThreadPool background_;  // Runs flushes, checkpoints and scrubs.
-  ThreadPool columns_;     // Builds payload indexes.
+  ThreadPool foreground_;  // Builds payload indexes.
   WorkerMetrics metrics_;
   const std::shared_ptr<RequestTracker> tracker_ = std::make_shared<RequestTracker>();
   FairExecutor executor_;
@@ -154,10 +154,10 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                    .thread_count = 2,
                    .queue_count_max = 1 << 16,
                    .priority = ThreadPriority::kBackground}),
-      columns_({.name = "columns", .thread_count = 1, .queue_count_max = 1 << 16}),
+      foreground_({.name = "columns", .thread_count = 1, .queue_count_max = 1 << 16}),
       metrics_(environment.metrics),
-      executor_({"search", OrCores(options.search_concurrency), options.search_queue_max}),
-      index_threads_(&table_, OrCores(options.index_thread_count)),
+      executor_({"search", CountOrCores(options.search_concurrency), options.search_queue_max}),
+      index_threads_(&table_, CountOrCores(options.index_thread_count)),
       timers_("worker", *environment.clock),
       reconciler_(std::make_shared<MembershipReconciler>(MembershipReconciler::Options{},
                                                          environment.clock, environment.host)) {
@@ -172,7 +172,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
           environment.host,
           &timers_,
           &table_,
-          {environment.clock, resources_, &background_, &columns_, environment.memory},
+          {environment.clock, resources_, &background_, &foreground_, environment.memory},
           [this] { return admission_->CheckDiskSpace(DiskSpaceUse::kGrowth); }});
   link_ = std::make_shared<ClusterLink>(
       ClusterLink::Options{IdentityOf(options), options.heartbeat, options.poll},
@@ -211,36 +211,36 @@ Status WorkerImpl::Begin() {
   return OkStatus();
 }
 
-Status WorkerImpl::Membership() const {
+Status WorkerImpl::MembershipStatus() const {
   if (stopped_) return MakeError(Reason::kShuttingDown, "the worker is shutting down");
-  Status registered = link_->Registered();
+  Status registered = link_->RegistrationStatus();
   const bool is_rejected = ReasonOf(registered) == Reason::kInvalidArgument;
   if (!is_rejected && lifecycle_->HasResumed()) return OkStatus();
   return registered;
 }
 
 Status WorkerImpl::Ready() const {
-  VECTRON_RETURN_IF_ERROR(Membership());
+  VECTRON_RETURN_IF_ERROR(MembershipStatus());
   VECTRON_RETURN_IF_ERROR(lifecycle_->Ready());
-  for (const HostedShardPtr& hosted : table_.All()) VECTRON_RETURN_IF_ERROR(Check(*hosted));
+  for (const HostedShardPtr& hosted : table_.All()) VECTRON_RETURN_IF_ERROR(CheckServing(*hosted));
   return OkStatus();
 }
 
-Status WorkerImpl::Settled() const {
-  VECTRON_RETURN_IF_ERROR(Membership());
-  VECTRON_RETURN_IF_ERROR(lifecycle_->Settled());
+Status WorkerImpl::ReadyOrBlocked() const {
+  VECTRON_RETURN_IF_ERROR(MembershipStatus());
+  VECTRON_RETURN_IF_ERROR(lifecycle_->ReadyOrBlocked());
   for (const HostedShardPtr& hosted : table_.All()) {
-    // The shard is either served by other replicas or needs more than this node to recover.
+    // Skip replicated shards: either other replicas serve them, or this node alone is no quorum.
     if (hosted->info.replicas.size() > 1) continue;
     // A group that has stopped is soon removed from the table, and then ignored.
-    const Status serving_status = Check(*hosted);
+    const Status serving_status = CheckServing(*hosted);
     if (!serving_status.ok())
       return MakeError(Reason::kUnavailable, std::string(serving_status.message()));
   }
   return OkStatus();
 }
 
-Status WorkerImpl::Check(const HostedShard& hosted) const {
+Status WorkerImpl::CheckServing(const HostedShard& hosted) const {
   if (IsStagingName(hosted.collection->name)) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const consensus::GroupStatus group,
                            environment_.host->GetStatus(hosted.group()));

@@ -105,13 +105,14 @@ class Worker : public cluster::WorkerApi {
  public:
   // Checks the data directory and starts the threads that register with placement, watch the map
   // and open the shards. Requests for a shard fail until it is open. Returns INVALID_ARGUMENT if
-  // the directory has unexpected contents. A corrupt shard does not prevent startup; see Settled.
+  // the directory has unexpected contents. A corrupt shard does not prevent startup; see
+  // ReadyOrBlocked.
   static StatusOr<std::unique_ptr<Worker>> Start(const WorkerOptions& options,
                                                  const WorkerEnvironment& environment);
 
   // Returns OK if the node is a cluster member, otherwise the reason. INVALID_ARGUMENT may occur at
   // any time and is permanent.
-  virtual Status Membership() const = 0;
+  virtual Status MembershipStatus() const = 0;
 
   // Serves the existing replicas using a cached map until a newer one arrives. For use when
   // placement is unreachable. Creates and destroys nothing. `map` must be from this cluster.
@@ -123,13 +124,14 @@ class Worker : public cluster::WorkerApi {
   // Returns OK if every replica that the latest known map assigns to this node is serving.
   // Otherwise the error describes what is missing.
   virtual Status Ready() const = 0;
-  // Like Ready, but ignores conditions that this node cannot resolve alone:
+  // The condition that startup waits for. Like Ready, but ignores conditions that this node cannot
+  // resolve alone:
   // - replicas waiting for disk space, which other shards may have to free
   // - missing leaders of shards that also have replicas on other nodes
   // - replicas that are corrupt or repeatedly fail to open
   //
-  // Returns the error of Membership, or UNAVAILABLE.
-  virtual Status Settled() const = 0;
+  // Returns the error of MembershipStatus, or UNAVAILABLE.
+  virtual Status ReadyOrBlocked() const = 0;
 
   // Rejects new requests with SHUTTING_DOWN, waits until `deadline` for requests in flight, makes
   // the shards durable so that the next startup is fast, and closes them. Idempotent. The

@@ -55,13 +55,13 @@ void WorkerMetrics::OnRequest(Operation operation, const Status& status, Duratio
 }
 
 prometheus::Counter& WorkerMetrics::CounterOf(Operation operation, Reason reason) {
-  auto& place = counters_[static_cast<size_t>(operation)][static_cast<size_t>(reason)];
-  if (prometheus::Counter* cached = place.load(std::memory_order_acquire)) return *cached;
+  auto& cell = counters_[static_cast<size_t>(operation)][static_cast<size_t>(reason)];
+  if (prometheus::Counter* cached = cell.load(std::memory_order_acquire)) return *cached;
   // A race is harmless because Add returns the same counter for the same labels.
   prometheus::Counter& counter = requests_.Add(
       {{"operation", NameOf(operation)},
        {"outcome", reason == Reason::kNone ? "OK" : std::string(ReasonName(reason))}});
-  place.store(&counter, std::memory_order_release);
+  cell.store(&counter, std::memory_order_release);
   return counter;
 }
 

@@ -80,7 +80,7 @@ TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
   }
 }
 
-// A backup's map may list a vector that this node has not heard of yet.
+// A backup's map may list a vector that this node's map does not have yet.
 TEST_F(WorkerTest, ExportRequiresTheVectorsOfTheBackup) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
@@ -281,7 +281,7 @@ TEST_F(WorkerTest, HeartbeatsAreSentPeriodically) {
 TEST_F(WorkerTest, HeartbeatDetectsMapMissedByWatch) {
   options_.heartbeat = milliseconds(30);
   StartWith({});
-  placement_.Mute();
+  placement_.PauseWatches();
   placement_.SetCollections({Collection("a", {16})});
   EXPECT_TRUE(WaitUntil([&] { return Count(16).ok(); })) << Count(16).status();
 }
@@ -300,7 +300,7 @@ TEST_F(WorkerTest, ToleratesPlacementOutage) {
   placement_.SetDown(true);
   EXPECT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   placement_.SetDown(false);
-  placement_.ForgetWorkers();
+  placement_.ClearRegistrations();
   ASSERT_TRUE(WaitUntil([&] { return placement_.register_count() >= 3; }));
   placement_.SetCollections({});
   ASSERT_TRUE(WaitUntil([&] { return !std::filesystem::exists(ReplicaDirOf(16)); }));
@@ -324,7 +324,7 @@ TEST_F(WorkerTest, RegistersWithItsIdentity) {
 
 TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacement) {
   std::atomic<uint64_t> number = 1;
-  std::atomic<uint64_t> known = 0;
+  std::atomic<uint64_t> acked = 0;
   placement_.SetCollections({});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
   worker_ = *Worker::Start(
@@ -336,10 +336,10 @@ TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacement) {
                      [&] {
                        return cluster::StoreGeneration{number, 7, 0};
                      },
-                 .on_generation = [&](const auto& generation) { known = generation.number; }});
-  ASSERT_TRUE(WaitUntil([&] { return known == 1; }));
+                 .on_generation = [&](const auto& generation) { acked = generation.number; }});
+  ASSERT_TRUE(WaitUntil([&] { return acked == 1; }));
   number = 2;
-  ASSERT_TRUE(WaitUntil([&] { return known == 2; }));
+  ASSERT_TRUE(WaitUntil([&] { return acked == 2; }));
   EXPECT_EQ(placement_.last_register().generation, (cluster::StoreGeneration{2, 7, 0}));
   worker_.reset();
 }
@@ -491,7 +491,7 @@ TEST_F(WorkerTest, CancelledSearchesStop) {
             std::string::npos);
 }
 
-TEST_F(WorkerTest, AFetchIsChargedForIdsThatDoNotExist) {
+TEST_F(WorkerTest, GetIsChargedForMissingIds) {
   options_.limits.read_work_max = 1'000'000;
   StartWith({Collection("c", {16})});
   const auto get = [&](uint64_t count) {

@@ -105,10 +105,10 @@ class RolesTest : public ::testing::Test {
     Mutex mutex;
     CondVar never_notified;
     MutexLock lock(mutex);
-    for (int i = 0; i < 10'000 && !worker_->Settled().ok(); ++i) {
+    for (int i = 0; i < 10'000 && !worker_->ReadyOrBlocked().ok(); ++i) {
       never_notified.WaitFor(mutex, milliseconds(2));
     }
-    ASSERT_TRUE(worker_->Settled().ok()) << worker_->Settled();
+    ASSERT_TRUE(worker_->ReadyOrBlocked().ok()) << worker_->ReadyOrBlocked();
   }
 
   StatusOr<cluster::CollectionInfo> Create(const CollectionConfig& config) {

@@ -177,7 +177,7 @@ class FaultyDisk::FileSystem : public rocksdb::FileSystemWrapper {
     disk_.free_bytes_hook = std::move(free_bytes_hook);
   }
 
-  void LoseUnsynced() {
+  void DiscardUnsynced() {
     MutexLock lock(disk_.mutex);
     for (const auto& [name, bytes] : disk_.synced_bytes) {
       std::error_code error;
@@ -210,7 +210,7 @@ void FaultyDisk::SetFreeBytesHook(std::function<uint64_t()> free_bytes_hook) {
 void FaultyDisk::CutPower() { file_system_->disk().power_off.store(true); }
 
 void FaultyDisk::RestorePower() {
-  file_system_->LoseUnsynced();
+  file_system_->DiscardUnsynced();
   file_system_->disk().power_off.store(false);
 }
 

@@ -81,7 +81,7 @@ class ClusterFixture : public ::testing::Test {
   Worker& WorkerOf(NodeId node) { return *processes_.at(node).worker; }
   consensus::Host& HostOf(NodeId node) { return *processes_.at(node).host; }
 
-  // Returns the node that claims leadership of the shard in the highest term.
+  // Returns the shard's leader with the highest term.
   std::optional<NodeId> LeaderOf(ShardId shard) {
     std::optional<NodeId> leader;
     Term term;

@@ -64,12 +64,12 @@ class FakePlacement : public cluster::PlacementApi {
     down_ = down;
   }
   // Stops notifying watchers.
-  void Mute() {
+  void PauseWatches() {
     MutexLock lock(mutex_);
-    is_mute_ = true;
+    watches_paused_ = true;
   }
   // Simulates placement losing all worker registrations.
-  void ForgetWorkers() {
+  void ClearRegistrations() {
     MutexLock lock(mutex_);
     registered_.clear();
   }
@@ -134,7 +134,7 @@ class FakePlacement : public cluster::PlacementApi {
     StatusOr<cluster::ClusterMapPtr> map = Down();
     {
       MutexLock lock(mutex_);
-      if (!down_ && (is_mute_ || map_.version <= known_version)) {
+      if (!down_ && (watches_paused_ || map_.version <= known_version)) {
         watchers_.push_back(std::move(done));
         return;
       }
@@ -176,7 +176,7 @@ class FakePlacement : public cluster::PlacementApi {
         response = cluster::HeartbeatResponse{map_.version, std::exchange(transfers_, {})};
       }
     }
-    if (has_changes) Change([&](cluster::ClusterMap* map) { Settle(request, map); });
+    if (has_changes) Change([&](cluster::ClusterMap* map) { ApplyHeartbeat(request, map); });
     done(std::move(response));
   }
   void GetStatus(Deadline, Callback<cluster::ClusterStatus> done) override { done(Unsupported()); }
@@ -216,7 +216,7 @@ class FakePlacement : public cluster::PlacementApi {
       change(&map_);
       ++map_.version;
       map = std::make_shared<cluster::ClusterMap>(map_);
-      if (!is_mute_) watchers.swap(watchers_);
+      if (!watches_paused_) watchers.swap(watchers_);
     }
     for (auto& watcher : watchers) watcher(map);
   }
@@ -231,7 +231,8 @@ class FakePlacement : public cluster::PlacementApi {
     });
   }
 
-  static bool IsReached(const cluster::ReplicaReport& report, const cluster::ShardInfo* info) {
+  static bool CompletesMembershipChange(const cluster::ReplicaReport& report,
+                                        const cluster::ShardInfo* info) {
     return info != nullptr && report.is_leader && report.conf_version == info->epoch.conf_version &&
            std::any_of(info->replicas.begin(), info->replicas.end(), [](const auto& replica) {
              return replica.state != cluster::ReplicaState::kMember;
@@ -241,16 +242,16 @@ class FakePlacement : public cluster::PlacementApi {
   bool HasChanges(const cluster::HeartbeatRequest& request) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return !request.destroyed.empty() ||
            std::any_of(request.replicas.begin(), request.replicas.end(), [&](const auto& report) {
-             return IsReached(report, Find(report.shard, &map_));
+             return CompletesMembershipChange(report, Find(report.shard, &map_));
            });
   }
 
-  static void Settle(const cluster::HeartbeatRequest& request, cluster::ClusterMap* map) {
+  static void ApplyHeartbeat(const cluster::HeartbeatRequest& request, cluster::ClusterMap* map) {
     for (const cluster::Tombstone& destroyed : request.destroyed)
       std::erase(map->tombstones, destroyed);
     for (const cluster::ReplicaReport& report : request.replicas) {
       cluster::ShardInfo* info = Find(report.shard, map);
-      if (!IsReached(report, info)) continue;
+      if (!CompletesMembershipChange(report, info)) continue;
       std::vector<cluster::ShardReplica> members;
       for (cluster::ShardReplica replica : info->replicas) {
         if (replica.state == cluster::ReplicaState::kLeaving) {
@@ -267,7 +268,7 @@ class FakePlacement : public cluster::PlacementApi {
   mutable Mutex mutex_;
   cluster::ClusterMap map_ ABSL_GUARDED_BY(mutex_);
   bool down_ ABSL_GUARDED_BY(mutex_) = false;
-  bool is_mute_ ABSL_GUARDED_BY(mutex_) = false;
+  bool watches_paused_ ABSL_GUARDED_BY(mutex_) = false;
   std::set<NodeId> registered_ ABSL_GUARDED_BY(mutex_);
   int register_count_ ABSL_GUARDED_BY(mutex_) = 0;
   int heartbeat_count_ ABSL_GUARDED_BY(mutex_) = 0;
