@@ -335,7 +335,8 @@ Status Node::Open() {
 }
 
 void Node::MaybeResumeFromCachedMap() {
-  const bool has_reached_placement = local_status_->Map() != nullptr || worker_->Membership().ok();
+  const bool has_reached_placement =
+      local_status_->Map() != nullptr || worker_->MembershipStatus().ok();
   if (has_reached_placement || cached_map_ == nullptr ||
       cached_map_->cluster_id != OriginOf(identity_.cluster_id) ||
       SystemClock().Now() < opened_ + kCachedMapFallbackDelay) {
@@ -403,7 +404,7 @@ Status Node::RunMaintenance() {
       VECTRON_LOG_WARN("failed to save the cached cluster map: {}", saved.ToString());
     if (saved.ok()) cached_map_ = map;
   }
-  Status membership = worker_->Membership();
+  Status membership = worker_->MembershipStatus();
   return ReasonOf(membership) == Reason::kInvalidArgument ? membership : OkStatus();
 }
 
