@@ -329,7 +329,7 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
                                shard::EncodeCommand(call->request.op, header),
                                DiskSpaceUseOf(call->request.op)};
   call->request.op = WriteOp();  // free its memory
-  // Include the other writes in flight, which the followers' reported free memory does not reflect.
+  // Include the other writes in flight, which the followers' memory reports do not reflect.
   if (reserved_bytes > 0) proposal.expansion_bytes = expansion_bytes_ += reserved_bytes;
   environment_.host->Propose(
       call->hosted->group(), std::move(proposal), call->request.deadline,

@@ -77,7 +77,7 @@ class ShardReplica final : public SimMachine {
  private:
   static Status PoweredOffError() { return MakeError(Reason::kUnavailable, "the power is off"); }
   bool IsPoweredOff() const { return shard_ == nullptr; }
-  // Waits for earlier tasks. The pool has one thread and submitted tasks in order.
+  // Waits for earlier tasks. The pool has one thread and runs tasks in order.
   void WaitForBackgroundTasks() const {
     Mutex mutex;
     CondVar changed;
@@ -195,7 +195,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
   }
 
   DescriptionPtr description_;
-  const testing::ManualClock clock_;  // Never advances, so no time-based work submitted.
+  const testing::ManualClock clock_;  // Never advances, so no time-based work runs.
   int replica_count_ = 0;
   std::set<std::string> commands_;
 };
