@@ -14,8 +14,8 @@
 #include "base/clock.h"
 #include "base/metrics.h"
 #include "base/mutex.h"
+#include "consensus/election_logger.h"
 #include "consensus/group.h"
-#include "consensus/leader_log.h"
 #include "consensus/log/log_writer.h"
 
 namespace vectron::consensus {

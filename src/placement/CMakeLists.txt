@@ -49,6 +49,6 @@ if(VECTRON_BUILD_TESTS)
       recovery_test.cc
       scheduler_simulation_test.cc
       scheduler_test.cc
-      testing/pure_cluster.cc
+      testing/simulated_cluster.cc
     DEPS vectron_placement vectron_consensus_testing vectron_fake_host vectron_proto_internal)
 endif()

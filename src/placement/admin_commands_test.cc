@@ -3,7 +3,7 @@
 #include <gtest/gtest.h>
 
 #include "placement/testing/catalog_fixture.h"
-#include "placement/testing/pure_cluster.h"
+#include "placement/testing/simulated_cluster.h"
 
 namespace vectron::placement {
 namespace {

@@ -4,7 +4,7 @@
 
 #include "placement/catalog_codec.h"
 #include "placement/testing/catalog_fixture.h"
-#include "placement/testing/pure_cluster.h"
+#include "placement/testing/simulated_cluster.h"
 
 namespace vectron::placement {
 namespace {

@@ -5,7 +5,7 @@
 #include <set>
 
 #include "placement/testing/catalog_fixture.h"
-#include "placement/testing/pure_cluster.h"
+#include "placement/testing/simulated_cluster.h"
 
 // Runs the scheduler over long random histories in which nodes crash, restart, lose their disks,
 // join and leave, operators issue commands, and messages are lost, duplicated and delayed. The

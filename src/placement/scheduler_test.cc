@@ -8,7 +8,7 @@
 
 #include "base/random.h"
 #include "placement/testing/catalog_fixture.h"
-#include "placement/testing/pure_cluster.h"
+#include "placement/testing/simulated_cluster.h"
 
 namespace vectron::placement {
 namespace {

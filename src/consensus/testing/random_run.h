@@ -13,7 +13,7 @@
 #include "base/random.h"
 #include "consensus/testing/history.h"
 #include "consensus/testing/sim_cluster.h"
-#include "consensus/testing/subject.h"
+#include "consensus/testing/system_under_test.h"
 
 namespace vectron::testing {
 

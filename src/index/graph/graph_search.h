@@ -9,7 +9,7 @@
 #include "base/error.h"
 #include "index/graph/candidate_pool.h"
 #include "index/graph/graph.h"
-#include "index/graph/visited_filter.h"
+#include "index/graph/lossy_visited_set.h"
 #include "index/graph/visited_set.h"
 #include "index/vector_space.h"
 

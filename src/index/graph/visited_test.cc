@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "base/random.h"
-#include "index/graph/visited_filter.h"
+#include "index/graph/lossy_visited_set.h"
 #include "index/graph/visited_set.h"
 #include "index/testing/fixtures.h"
 

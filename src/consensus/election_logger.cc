@@ -1,4 +1,4 @@
-#include "consensus/leader_log.h"
+#include "consensus/election_logger.h"
 
 #include <fmt/format.h>
 

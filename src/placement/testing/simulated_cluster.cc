@@ -1,4 +1,4 @@
-#include "placement/testing/pure_cluster.h"
+#include "placement/testing/simulated_cluster.h"
 
 #include <fmt/format.h>
 
