@@ -19,6 +19,10 @@ using TransferStep = cluster::TransferRequest::Step;
 constexpr std::chrono::hours kWholeShardTimeout{2};
 // A chunk may queue behind other transfers' steps on the worker.
 constexpr std::chrono::minutes kChunkTimeout{2};
+// How long the start of a transfer is retried: long enough for a shard to elect a leader, for a
+// replica to finish moving, or for the connection to a restarted node to be re-established.
+constexpr std::chrono::seconds kTransferRetryWindow{15};
+constexpr std::chrono::milliseconds kTransferRetryDelay{250};
 
 }  // namespace
 
@@ -29,6 +33,13 @@ StatusOr<cluster::ClusterMapPtr> ClusterAccess::ReadMap(Job* job) const {
                            }));
   VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kBackups, map->cluster_version));
   return map;
+}
+
+TransferRetries::TransferRetries(const Clock* clock, const Job* job)
+    : clock_(*clock), job_(*job), end_(clock->Now() + kTransferRetryWindow) {}
+
+Status TransferRetries::PauseOrFail(const Status& last_error) const {
+  return clock_.Now() >= end_ ? last_error : job_.Pause(kTransferRetryDelay);
 }
 
 ShardTransfer::ShardTransfer(const ClusterAccess* cluster, Job* job, NodeId node, ShardId shard)
@@ -59,11 +70,11 @@ StatusOr<std::string> ShardTransfer::Read(const std::string& path, uint64_t offs
 }
 
 Status ShardTransfer::BeginImport() {
-  const Deadline retry_until = cluster_.clock->Now() + kTransferRetryWindow;
+  const TransferRetries retries(cluster_.clock, &job_);
   while (true) {
     const Status begun = Call(MakeRequest(TransferStep::kBeginImport, kChunkTimeout)).status();
-    if (!absl::IsUnavailable(begun) || cluster_.clock->Now() >= retry_until) return begun;
-    VECTRON_RETURN_IF_ERROR(job_.Pause(kTransferRetryDelay));
+    if (!absl::IsUnavailable(begun)) return begun;
+    VECTRON_RETURN_IF_ERROR(retries.PauseOrFail(begun));
   }
 }
 

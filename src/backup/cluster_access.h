@@ -42,10 +42,21 @@ struct ClusterAccess {
   StatusOr<cluster::ClusterMapPtr> ReadMap(Job* job) const;
 };
 
-// How long the start of a transfer is retried: long enough for a shard to elect a leader, for a
-// replica to finish moving, or for the connection to a restarted node to be re-established.
-inline constexpr std::chrono::seconds kTransferRetryWindow{15};
-inline constexpr std::chrono::milliseconds kTransferRetryDelay{250};
+// Paces and bounds the attempts to start a transfer. The time limit starts at construction.
+class TransferRetries {
+ public:
+  // `clock` and `job` must outlive this object.
+  TransferRetries(const Clock* clock, const Job* job);
+
+  // Pauses before the next attempt. Returns `last_error` instead once the time is up, and
+  // CANCELLED if the job is cancelled.
+  Status PauseOrFail(const Status& last_error) const;
+
+ private:
+  const Clock& clock_;
+  const Job& job_;
+  const Deadline end_;
+};
 
 // The caller's side of one file transfer with a worker (WorkerApi::TransferFiles). Its methods
 // block, and their errors name the node and the shard. Not thread-safe.

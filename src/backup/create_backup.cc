@@ -84,7 +84,7 @@ Status CheckVectorsUnchanged(const ClusterAccess& cluster, const cluster::Collec
 StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
                                   const cluster::CollectionInfo& collection, size_t position,
                                   Job* job) {
-  const Deadline retry_until = cluster.clock->Now() + kTransferRetryWindow;
+  const TransferRetries retries(cluster.clock, job);
   cluster::ShardInfo shard = collection.shards[position];
   while (true) {
     StatusOr<ShardExport> exported = ExportFromAnyReplica(cluster, collection.config, shard, job);
@@ -95,9 +95,8 @@ StatusOr<ShardExport> ExportShard(const ClusterAccess& cluster,
     if (current == map->collections.end() || current->second.id != collection.id) {
       return CollectionNotFound(collection.config.name);
     }
-    if (cluster.clock->Now() >= retry_until) return exported;
     shard = current->second.shards[position];
-    VECTRON_RETURN_IF_ERROR(job->Pause(kTransferRetryDelay));
+    VECTRON_RETURN_IF_ERROR(retries.PauseOrFail(exported.status()));
   }
 }
 
