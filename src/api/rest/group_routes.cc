@@ -1,20 +1,17 @@
 #include <absl/container/flat_hash_map.h>
-#include <fmt/format.h>
 
-#include <algorithm>
-#include <memory>
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
+#include <variant>
 
 #include "api/rest/call_options.h"
 #include "api/rest/dialect/fields.h"
 #include "api/rest/dialect/query_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
-#include "gateway/catalog_snapshot.h"
 #include "gateway/merge.h"
+#include "gateway/query/group_lookup.h"
 #include "gateway/query/groups.h"
 #include "model/payload/json_writer.h"
 
@@ -23,16 +20,10 @@
 namespace vectron::api::rest {
 namespace {
 
-struct GroupsResponse {
-  ParsedGroups request;
-  gateway::GroupsReport report;
-  gateway::RecordsReport looked_up;
-};
-
-void SendGroups(const CallPtr& call, const GroupsResponse& response) {
+void SendGroups(const CallPtr& call, const ParsedGroups& request,
+                const gateway::GroupsWithLookup& response) {
   absl::flat_hash_map<PointId, const Record*> records;
   for (const Record& record : response.looked_up.records) records.emplace(record.id, &record);
-  const ParsedGroups& request = response.request;
   SessionToken session = response.report.token;
   gateway::MergeSessionToken(response.looked_up.token, &session);
   AddSessionHeader(call, session);
@@ -66,44 +57,23 @@ void SendGroups(const CallPtr& call, const GroupsResponse& response) {
   call->SendOk(std::move(out), extra);
 }
 
-void LookUpGroups(const CallPtr& call, const gateway::RequestOptions& options,
-                  GroupsResponse response) {
-  const ParsedGroups::Lookup& lookup = *response.request.lookup;
-  std::vector<PointId> ids = gateway::PointIdsOf(response.report);
-  if (ids.empty()) return SendGroups(call, response);
-  const std::string collection = lookup.collection;
-  const Select select = MakeSelect(lookup.payload, lookup.vectors);
-  call->session()->Get(
-      collection, std::move(ids), select, options,
-      OnResult<gateway::RecordsReport>(call, [call, collection, response = std::move(response)](
-                                                 StatusOr<gateway::RecordsReport> report) mutable {
-        if (ReasonOf(report.status()) == Reason::kCollectionNotFound) {
-          return call->SendError(
-              MakeError(Reason::kCollectionNotFound,
-                        fmt::format("Not found: Collection {} not found", collection)));
-        }
-        if (!report.ok()) return call->SendError(report.status());
-        response.looked_up = *std::move(report);
-        SendGroups(call, response);
-      }));
-}
-
 void Run(const RestContext& context, const CallPtr& call, StatusOr<ParsedGroups> parsed) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, ParsedGroups request, std::move(parsed));
   gateway::GroupQuery query = std::move(request.query);
-  if (request.lookup.has_value()) query.lookup_collection = request.lookup->collection;
-  gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAlways, &options.catalog);
-  const Select select = MakeSelect(request.payload, request.vectors);
-  call->session()->QueryGroups(
-      call->param(0), std::move(query), select, options,
-      OnSuccess<gateway::GroupsReport>(call, [call, options, request = std::move(request)](
-                                                 gateway::GroupsReport report) mutable {
-        const bool has_lookup = request.lookup.has_value();
-        GroupsResponse response{std::move(request), std::move(report), {}};
-        has_lookup ? LookUpGroups(call, options, std::move(response)) : SendGroups(call, response);
-      }));
+  std::optional<Select> lookup;
+  if (request.lookup.has_value()) {
+    query.lookup_collection = request.lookup->collection;
+    lookup = MakeSelect(request.lookup->payload, request.lookup->vectors);
+  }
+  Select select = MakeSelect(request.payload, request.vectors);
+  auto send = [call, request = std::move(request)](const gateway::GroupsWithLookup& response) {
+    SendGroups(call, request, response);
+  };
+  gateway::QueryGroupsWithLookup(call->session(), call->param(0), std::move(query),
+                                 std::move(select), std::move(lookup), std::move(options),
+                                 OnSuccess<gateway::GroupsWithLookup>(call, std::move(send)));
 }
 
 }  // namespace

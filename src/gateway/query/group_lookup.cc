@@ -1,5 +1,7 @@
 #include "gateway/query/group_lookup.h"
 
+#include <fmt/format.h>
+
 #include <utility>
 #include <vector>
 
@@ -17,13 +19,23 @@ void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery 
     if (!report.ok()) return done(report.status());
     std::vector<PointId> ids;
     if (lookup.has_value()) ids = PointIdsOf(*report);
-    if (ids.empty()) return done(GroupsWithLookup{*std::move(report), {}});
-    gateway->Get(from, std::move(ids), *lookup, options,
-                 [groups = *std::move(report),
-                  done = std::move(done)](StatusOr<RecordsReport> records) mutable {
-                   if (!records.ok()) return done(records.status());
-                   done(GroupsWithLookup{std::move(groups), *std::move(records)});
-                 });
+    if (ids.empty()) {
+      ReportMemory memory = report->memory;
+      return done(GroupsWithLookup{*std::move(report), {}, std::move(memory)});
+    }
+    gateway->Get(
+        from, std::move(ids), *lookup, options,
+        [from, groups = *std::move(report),
+         done = std::move(done)](StatusOr<RecordsReport> records) mutable {
+          if (ReasonOf(records.status()) == Reason::kCollectionNotFound) {
+            // Qdrant's wording, as for `lookup_from`.
+            return done(MakeError(Reason::kCollectionNotFound,
+                                  fmt::format("Not found: Collection {} not found", from)));
+          }
+          if (!records.ok()) return done(records.status());
+          ReportMemory memory = records->memory;
+          done(GroupsWithLookup{std::move(groups), *std::move(records), std::move(memory)});
+        });
   };
   gateway->QueryGroups(std::move(collection), std::move(query), std::move(select),
                        std::move(options), std::move(look_up));

@@ -10,6 +10,7 @@ namespace vectron::gateway {
 struct GroupsWithLookup {
   GroupsReport report;
   RecordsReport looked_up;  // The points whose ids are the groups' values; see PointIdOf.
+  ReportMemory memory;      // That of the last step that ran.
 };
 
 // Runs a grouped query. If `lookup` is set, then reads those parts of the groups' points from
