@@ -33,6 +33,18 @@ TEST(BallastTest, IsAllocatedOnceAndReleasedAfterReopen) {
   EXPECT_EQ(disk.GetSpace("log")->free_bytes, 4 * kMiB + 1);
 }
 
+TEST(BallastTest, FailedAllocationCanBeRepeated) {
+  LogDisk disk;
+  Ballast ballast("log/ballast", 128 * kMiB, &disk);
+  disk.FailAfter(0);
+  ballast.Allocate();
+  EXPECT_FALSE(ballast.is_allocated());
+  EXPECT_TRUE(disk.Files().empty());
+  disk.FailAfter(1);
+  ballast.Allocate();
+  EXPECT_TRUE(ballast.is_allocated());
+}
+
 TEST(BallastTest, SizeIsCappedAndZeroWithoutReserve) {
   LogDisk disk;
   EXPECT_EQ(Ballast("log/ballast", uint64_t{1} << 40, &disk).size_bytes(), 8 * kMiB);

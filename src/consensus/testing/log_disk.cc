@@ -117,6 +117,7 @@ Status LogDisk::Replace(const std::string& path, const std::string& content) {
 
 Status LogDisk::Allocate(const std::string& path, uint64_t bytes) {
   MutexLock lock(state_->mutex);
+  VECTRON_RETURN_IF_ERROR(state_->CountChange());
   if (bytes > state_->free_bytes) return MakeError(Reason::kDiskFull, "the disk is full");
   if (state_->free_bytes != UINT64_MAX) state_->free_bytes -= bytes;
   auto content = std::make_shared<Content>();
