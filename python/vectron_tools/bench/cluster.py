@@ -2,13 +2,12 @@
 
 import argparse
 import json
-import pathlib
 import random
 import statistics
 import time
 
-from vectron_tools import BUILD_DIR, cluster_load, local_cluster
-from vectron_tools.bench.reporting import BenchFailed, print_status, report
+from vectron_tools import cluster_load, local_cluster
+from vectron_tools.bench.reporting import BenchFailed, add_common_arguments, print_status, report
 
 COLLECTION = "bench"
 DIMENSION = 64
@@ -228,10 +227,9 @@ def parse_arguments():
         prog="bench/cluster.sh",
         description="Measure failover and idle cost of a three-node cluster.",
     )
-    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument("--kills", type=int, default=20, help="number of kill -9 runs")
     parser.add_argument("--quick", action="store_true", help="smoke test with few faults")
-    parser.add_argument("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "cluster.json")
+    add_common_arguments(parser, "cluster")
     arguments = parser.parse_args()
     if arguments.quick:
         arguments.kills = min(arguments.kills, 3)

@@ -15,7 +15,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 
-from vectron_tools import BUILD_DIR, vectron_process
+from vectron_tools import vectron_process
 from vectron_tools.bench import reporting
 
 TARGET_RATIO = 0.7
@@ -83,8 +83,7 @@ def main(argv=None):
     parser.add_argument("vectors", type=pathlib.Path, help="a .fvecs or .bvecs file")
     parser.add_argument("--rows", type=int, default=200_000)
     parser.add_argument("--rounds", type=int, default=3)
-    parser.add_argument("--binary", type=pathlib.Path, default=BUILD_DIR / "release" / "vectron")
-    parser.add_argument("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "import.json")
+    reporting.add_common_arguments(parser, "import")
     args = parser.parse_args(argv)
     reporting.report("import", args.out, lambda directory: measure(args, directory), table_rows)
 

@@ -12,7 +12,7 @@ import time
 
 import numpy as np
 
-from vectron_tools import BUILD_DIR, vectron_process
+from vectron_tools import vectron_process
 from vectron_tools.bench import reporting, rest
 
 COLLECTION = "/collections/bench"
@@ -142,8 +142,7 @@ def main(argv=None):
     parser.add_argument("--quantization", type=json.loads, help="a quantization_config, as JSON")
     parser.add_argument("--in-memory", action="store_true", help="do not set on_disk")
     parser.add_argument("--cgroup-mib", type=int, help="limit the server's memory; needs root")
-    parser.add_argument("--binary", type=pathlib.Path, default=BUILD_DIR / "release" / "vectron")
-    parser.add_argument("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "footprint.json")
+    reporting.add_common_arguments(parser, "footprint")
     args = parser.parse_args(argv)
     reporting.report("footprint", args.out, lambda directory: measure(args, directory), table_rows)
 

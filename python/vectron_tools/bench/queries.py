@@ -7,9 +7,9 @@ import pathlib
 import statistics
 import sys
 
-from vectron_tools import BUILD_DIR, vectron_process
+from vectron_tools import vectron_process
 from vectron_tools.bench import fields
-from vectron_tools.bench.reporting import print_status, report
+from vectron_tools.bench.reporting import add_common_arguments, print_status, report
 from vectron_tools.bench.rest import Connection, encode, store_points
 from vectron_tools.bench.texts import Texts, matches_filter, recall
 
@@ -299,7 +299,6 @@ def parse_arguments():
         help="TEXMEX data set for the payload index benchmark (fields)",
     )
     parser.add_argument("--count", type=int, default=0, help="rows of --vectors to use (0: all)")
-    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument(
         "--only",
         type=lambda text: text.split(","),
@@ -313,7 +312,7 @@ def parse_arguments():
     )
     parser.add_argument("--rounds", type=int, default=5, help="repetitions of each search")
     parser.add_argument("--quick", action="store_true", help="smoke test with few queries")
-    parser.add_argument("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "queries.json")
+    add_common_arguments(parser, "queries")
     arguments = parser.parse_args()
     arguments.only = arguments.only or [
         part for part in PARTS if part != "fields" or arguments.vectors

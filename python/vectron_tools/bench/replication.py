@@ -9,9 +9,15 @@ import statistics
 import time
 from typing import NamedTuple
 
-from vectron_tools import BUILD_DIR, local_cluster
+from vectron_tools import local_cluster
 from vectron_tools.bench import rest, texts
-from vectron_tools.bench.reporting import BenchFailed, print_status, report
+from vectron_tools.bench.reporting import (
+    DEFAULT_BINARY,
+    BenchFailed,
+    add_out_argument,
+    print_status,
+    report,
+)
 
 COLLECTION = "/collections/bench"
 REPLICAS_MAX = 3
@@ -213,12 +219,10 @@ def parse_arguments():
     parser.add_argument("--clients", type=int, default=8, help="connections to the first node")
     parser.add_argument("--ef", type=int, default=24, help="hnsw_ef of the searches")
     parser.add_argument("--quick", action="store_true", help="fewer points and shorter rounds")
-    parser.add_argument(
-        "--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "replication.json"
-    )
+    add_out_argument(parser, "replication")
     parser.set_defaults(**(QUICK if parser.parse_args().quick else FULL))
     arguments = parser.parse_args()
-    arguments.binary = arguments.binary or [BUILD_DIR / "release" / "vectron"]
+    arguments.binary = arguments.binary or [DEFAULT_BINARY]
     return arguments
 
 

@@ -8,11 +8,25 @@ import subprocess
 import sys
 import tempfile
 
-from vectron_tools import texmex, vectron_process
+from vectron_tools import BUILD_DIR, texmex, vectron_process
+
+DEFAULT_BINARY = BUILD_DIR / "release" / "vectron"
 
 
 class BenchFailed(Exception):
     """A measurement could not be taken, or the server lost data."""
+
+
+def add_common_arguments(parser, name):
+    """Adds --binary and --out to the parser of the benchmark `name`."""
+    parser.add_argument("--binary", default=DEFAULT_BINARY, help="the vectron executable")
+    add_out_argument(parser, name)
+
+
+def add_out_argument(parser, name):
+    """Adds --out, which defaults to build/bench/`name`.json."""
+    default = BUILD_DIR / "bench" / f"{name}.json"
+    parser.add_argument("--out", type=pathlib.Path, default=default, help="the JSON result file")
 
 
 def print_status(text):

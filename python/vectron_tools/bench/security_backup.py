@@ -13,7 +13,7 @@ import pathlib
 import statistics
 import time
 
-from vectron_tools import BUILD_DIR, texmex, vectron_process
+from vectron_tools import texmex, vectron_process
 from vectron_tools.bench import reporting
 from vectron_tools.credentials import Credentials
 
@@ -207,8 +207,7 @@ def main(argv=None):
     add("--seconds", type=float, default=3, help="the minimum length of a search run")
     add("--clients", type=int, default=8)
     add("--load", type=float, default=0.1, help="search rate for p99, as a fraction of the maximum")
-    add("--binary", type=pathlib.Path, default=BUILD_DIR / "release" / "vectron")
-    add("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "security-backup.json")
+    reporting.add_common_arguments(parser, "security-backup")
     args = parser.parse_args(argv)
     if min(args.rounds, args.backup_rounds, args.seconds, args.load) <= 0:
         parser.error("--rounds, --backup-rounds, --seconds and --load must be positive")

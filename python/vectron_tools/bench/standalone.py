@@ -15,8 +15,8 @@ import sys
 import threading
 import time
 
-from vectron_tools import BUILD_DIR, texmex, vectron_process
-from vectron_tools.bench.reporting import BenchFailed, print_status, report
+from vectron_tools import texmex, vectron_process
+from vectron_tools.bench.reporting import BenchFailed, add_common_arguments, print_status, report
 
 COLLECTION = "bench"
 K = 10
@@ -670,7 +670,6 @@ def parse_arguments():
         prog="bench/standalone.sh", description="Benchmark a single Vectron node."
     )
     parser.add_argument("directory", help="a data set in TEXMEX format")
-    parser.add_argument("--binary", default=BUILD_DIR / "release" / "vectron")
     parser.add_argument("--kills", type=int, default=20, help="number of kill -9 runs (0: none)")
     parser.add_argument("--seed", type=int, default=1, help="random seed for the kill times")
     parser.add_argument(
@@ -678,7 +677,7 @@ def parse_arguments():
         action="store_true",
         help="smoke test with short runs; missed targets do not fail it",
     )
-    parser.add_argument("--out", type=pathlib.Path, default=BUILD_DIR / "bench" / "standalone.json")
+    add_common_arguments(parser, "standalone")
     return parser.parse_args()
 
 
