@@ -126,7 +126,7 @@ class Bench:
         for _ in range(max(1, self.arguments.kills // 4)):
             # Baseline without a fault. When clients and nodes share few cores, the load itself can
             # account for most of the latency.
-            self.measure_fault(cluster, "calm", lambda _: None, lambda _: None)
+            self.measure_fault(cluster, "no_fault", lambda _: None, lambda _: None)
             self.measure_fault(
                 cluster,
                 "pause",
@@ -166,7 +166,7 @@ class Bench:
             self.result["idle"] = {
                 "shards": count,
                 "cores": max(cpu) / 10,
-                "bytes_a_replica": max(memory) / count,
+                "bytes_per_replica": max(memory) / count,
             }
 
 
@@ -194,8 +194,8 @@ def table_rows(result):
         total = sum(run["requests"] for run in result[name])
         rows.append((label, f"{count} of {total:,} requests", "0", count == 0))
 
-    row("calm", "no fault: slowest write", "write_s")
-    row("calm", "no fault: slowest search", "search_s")
+    row("no_fault", "no fault: slowest write", "write_s")
+    row("no_fault", "no fault: slowest search", "search_s")
     row("kill", "kill -9 of the busiest leader: slowest write", "write_s", 0.15, 0.5)
     row("kill", "kill -9 of the busiest leader: slowest search", "search_s", 0.15, 0.5)
     failed("kill", "kill -9 of the busiest leader: failures")
@@ -214,9 +214,9 @@ def table_rows(result):
     rows.append(
         (
             "idle shards: memory per replica",
-            f"{idle['bytes_a_replica'] / 1000:.0f} KB",
+            f"{idle['bytes_per_replica'] / 1000:.0f} KB",
             "100 KB",
-            idle["bytes_a_replica"] <= 100_000,
+            idle["bytes_per_replica"] <= 100_000,
         )
     )
     return rows

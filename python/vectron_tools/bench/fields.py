@@ -173,7 +173,7 @@ class PayloadIndexBench:
             searchable.append(time.monotonic() - begin)
         return {
             "ready_s": statistics.median(ready),
-            "answered_s": statistics.median(searchable),
+            "first_search_s": statistics.median(searchable),
             "cpu_s": server.cpu_seconds(),
         }
 
@@ -223,9 +223,9 @@ def table_rows(result):
         ),
         (
             "kill -9 to first correct filtered search",
-            f"{restart['answered_s']:.2f} s (ready after {restart['ready_s']:.2f} s; server CPU "
-            f"{restart['cpu_s']:.1f} s)",
+            f"{restart['first_search_s']:.2f} s (ready after {restart['ready_s']:.2f} s; "
+            f"server CPU {restart['cpu_s']:.1f} s)",
             "2 s",
-            restart["answered_s"] <= 2,
+            restart["first_search_s"] <= 2,
         ),
     ]

@@ -189,7 +189,7 @@ class Bench:
             "by_plan": self.by_plan(measured),
             "recall": statistics.fmean(recalls),
             "recall_under_half": sum(r < 0.5 for r in recalls),
-            "forbidden": sum(costs["forbidden"] for costs in measured),
+            "filter_violations": sum(costs["filter_violations"] for costs in measured),
             "each": measured,
         }
 
@@ -202,7 +202,7 @@ class Bench:
             "matches": query["matches"],
             "plan": explained["plan"],
             "compared": explained["compared_count"],
-            "forbidden": sum(
+            "filter_violations": sum(
                 not matches_filter(self.texts.payloads[point["id"]], query["filter"])
                 for point in points
             ),
@@ -262,9 +262,9 @@ def table_rows(result):
         )
         row(
             "results that violate their filter",
-            f"{stats['forbidden']}",
+            f"{stats['filter_violations']}",
             "0",
-            stats["forbidden"] == 0,
+            stats["filter_violations"] == 0,
         )
     if "words" in result:
         stats = result["words"]

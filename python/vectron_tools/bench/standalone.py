@@ -311,18 +311,21 @@ class Bench:
         samples = result["rounds"]
         for key in samples[0]:
             result[key] = statistics.median(sample[key] for sample in samples)
-        # The "more" keys are the server's overhead over a baseline, in microseconds. Derive them
-        # per round, because the medians of the parts need not add up.
+        # The "overhead" keys are the server's CPU time above a baseline, in microseconds. Derive
+        # them per round, because the medians of the parts need not add up.
         for name, derive in (
-            ("more", lambda sample: sample["search"] - sample["empty_rpc"] - sample["in_process"]),
             (
-                "more_paced",
+                "overhead",
+                lambda sample: sample["search"] - sample["empty_rpc"] - sample["in_process"],
+            ),
+            (
+                "overhead_paced",
                 lambda sample: (
                     sample["search"] - sample["empty_rpc_paced"] - sample["in_process_paced"]
                 ),
             ),
-            ("more_database", lambda sample: sample["search"] - sample["bare_search"]),
-            ("by_hnswlib", lambda sample: sample["busy_search"] / sample["hnswlib"]),
+            ("overhead_vs_bare_search", lambda sample: sample["search"] - sample["bare_search"]),
+            ("ratio_to_hnswlib", lambda sample: sample["busy_search"] / sample["hnswlib"]),
         ):
             values = [derive(sample) for sample in samples]
             result[name] = statistics.median(values)
@@ -596,29 +599,29 @@ def table_rows(result):
         low, high = costs[name + "_spread"]
         return f"{costs[name]:.1f} us more (interquartile range: {low:.0f} to {high:.0f})"
 
-    low, high = costs["by_hnswlib_spread"]
+    low, high = costs["ratio_to_hnswlib_spread"]
     peak = ingest["resident_peak_bytes"] / ingest["resident_settled_bytes"]
     rows += [
         measured(
             "server CPU per search, 8 clients",
-            costs["by_hnswlib"],
+            costs["ratio_to_hnswlib"],
             (SEARCH_FACTOR, "x"),
-            f"{costs['busy_search']:.1f} us = {costs['by_hnswlib']:.2f} x hnswlib in process "
+            f"{costs['busy_search']:.1f} us = {costs['ratio_to_hnswlib']:.2f} x hnswlib in process "
             f"({low:.2f} to {high:.2f})",
         ),
         # No server can avoid the remaining overhead; see bench/README.md.
         measured(
             "server CPU per search, 1 client",
-            costs["more_database"],
+            costs["overhead_vs_bare_search"],
             (SEARCH_OVERHEAD_US, "us more"),
             f"{costs['search']:.1f} us; search-only RPC {costs['bare_search']:.1f}: "
-            f"{difference('more_database')}",
+            f"{difference('overhead_vs_bare_search')}",
         ),
         *(
             row(
                 label,
                 f"in process {costs['in_process' + suffix]:.1f}, empty RPC "
-                f"{costs['empty_rpc' + suffix]:.1f}: {difference('more' + suffix)}",
+                f"{costs['empty_rpc' + suffix]:.1f}: {difference('overhead' + suffix)}",
             )
             for suffix, label in (
                 ("", "  vs. in-process search + empty RPC"),
