@@ -23,6 +23,7 @@ vectron_library(vectron_placement
     node_selector.cc
     admin_commands.cc
     pending_changes.cc
+    pin_table.cc
     placement.cc
     placement_metrics.cc
     recovery.cc
@@ -44,6 +45,7 @@ if(VECTRON_BUILD_TESTS)
       lag_meter_test.cc
       liveness_test.cc
       admin_commands_test.cc
+      pin_table_test.cc
       placement_group_test.cc
       placement_test.cc
       recovery_test.cc

@@ -40,8 +40,6 @@ constexpr std::chrono::seconds kLeaderlessMax{2};
 constexpr std::chrono::milliseconds kRetryDelay{20};
 // A new leader receives a heartbeat from every live node within this time.
 constexpr std::chrono::seconds kNewLeaderGracePeriod{3};
-// How long a shard is exempt from rebalancing after an operator has moved it.
-constexpr std::chrono::hours kPinTime{1};
 constexpr std::chrono::minutes kTransferTimeMax{1};
 // How long a metadata change waits for the fence of a shard that has a leader.
 constexpr std::chrono::seconds kFenceTimeMax{10};
@@ -279,7 +277,7 @@ Status Driver::CheckLeader() {
     leadership_ = Leadership{group->term, Now()};
     liveness_.Reset(Now());
     lags_ = {};
-    pins_.clear();
+    pins_ = {};
     transfers_.clear();
     next_schedule_ = Now();
   }
@@ -373,16 +371,6 @@ ClusterView Driver::MakeView(const Catalog& catalog) const {
                      {.repair_after = options_.repair_after});
 }
 
-std::vector<Pin> Driver::Pins() {
-  const TimePoint now = Now();
-  std::erase_if(pins_, [&](const auto& entry) { return entry.second.until <= now; });
-  std::vector<Pin> pins;
-  for (const auto& [shard, entry] : pins_) {
-    pins.push_back({shard, now < entry.leader_until ? entry.leader : NodeId()});
-  }
-  return pins;
-}
-
 void Driver::RunScheduler() {
   if (updating_.exchange(true)) {
     rerun_scheduler_ = true;
@@ -396,7 +384,7 @@ void Driver::RunScheduler() {
     MutexLock lock(mutex_);
     next_schedule_ = Now() + kSchedulePeriod;
     const ClusterView view = MakeView(*catalog);
-    Plan plan = MakePlan(view, scheduler_options_, Pins());
+    Plan plan = MakePlan(view, scheduler_options_, pins_.Active(Now()));
     transfers_.clear();
     for (const auto& [node, transfer] : plan.transfers) transfers_[node].push_back(transfer);
     lags_.Update(view, Now());
@@ -681,7 +669,7 @@ void Driver::OnAdminCommandApplied(const std::shared_ptr<ChangeCall>& call, std:
   const Deadline until = std::min(call->deadline, Now() + kTransferTimeMax);
   if (pin.has_value()) {
     MutexLock lock(mutex_);
-    pins_[pin->shard] = {pin->leader, until, Now() + kPinTime};
+    pins_.Add(*pin, until, Now());
     if (is_transfer) {
       pending_.AddTransfer(pin->shard, pin->leader, until,
                            [call](const auto& version) { call->respond(version); });
@@ -814,7 +802,7 @@ void Driver::GetStatus(Deadline deadline, Callback<cluster::ClusterStatus> done)
     {
       MutexLock lock(self->mutex_);
       const ClusterView view = self->MakeView(**catalog);
-      const Plan plan = MakePlan(view, self->scheduler_options_, self->Pins());
+      const Plan plan = MakePlan(view, self->scheduler_options_, self->pins_.Active(self->Now()));
       status = DescribeCluster(view, plan, self->liveness_, self->lags_, self->Now());
     }
     respond(std::move(status));

@@ -18,6 +18,7 @@
 #include "placement/liveness.h"
 #include "placement/map_watchers.h"
 #include "placement/pending_changes.h"
+#include "placement/pin_table.h"
 #include "placement/placement.h"
 #include "placement/placement_metrics.h"
 #include "placement/scheduler.h"
@@ -72,12 +73,6 @@ class Driver : public std::enable_shared_from_this<Driver> {
     TimePoint next_step;        // earliest time for the next membership change
   };
 
-  struct PinEntry {
-    NodeId leader;
-    TimePoint leader_until;  // afterwards any replica may lead
-    TimePoint until;
-  };
-
   TimePoint Now() const { return environment_.clock->Now(); }
   Command WithTimestamp(decltype(Command::body) body) const {
     return {environment_.clock->WallTimeMs(), std::move(body)};
@@ -113,7 +108,6 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void AbortAbandonedChanges();
   void UpdateMetrics(bool is_leader);
   ClusterView MakeView(const Catalog& catalog) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  std::vector<Pin> Pins() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   // Requests from gateways, workers and operators.
   Status RejectIfBusy();
@@ -164,7 +158,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   LagMeter lags_ ABSL_GUARDED_BY(mutex_);
   PendingChanges pending_ ABSL_GUARDED_BY(mutex_);
   std::optional<Leadership> leadership_ ABSL_GUARDED_BY(mutex_);
-  std::map<ShardId, PinEntry> pins_ ABSL_GUARDED_BY(mutex_);
+  PinTable pins_ ABSL_GUARDED_BY(mutex_);
   // Leadership transfers to send in the next heartbeat responses.
   std::map<NodeId, std::vector<cluster::LeaderTransfer>> transfers_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_schedule_ ABSL_GUARDED_BY(mutex_);
