@@ -14,7 +14,8 @@
 namespace vectron::worker {
 namespace {
 
-constexpr std::chrono::milliseconds kInUseDelay{20};
+// How long to wait before checking again whether requests still hold a removed shard.
+constexpr std::chrono::milliseconds kInUseRetryDelay{20};
 constexpr size_t kTaskCountMax = 1 << 20;  // at most one per shard
 // Failed attempts before a replica is reported to placement, which will then replace it.
 constexpr int kFailuresBeforeReport = 3;
@@ -178,7 +179,7 @@ void ShardLifecycle::Advance(const ReplicaKey& key, Entry* entry) {
   }
   if (!entry->desired.has_value()) {
     if (entry->state == State::kIdle && entry->exists &&
-        !std::exchange(entry->is_unassigned, true)) {
+        !std::exchange(entry->logged_unassigned, true)) {
       VECTRON_LOG_WARN("worker: {} is not in the cluster map; leaving {} untouched", NameOf(key),
                        directories_.PathOf(key));
     }
@@ -212,7 +213,7 @@ void ShardLifecycle::RemoveFromTable(const ReplicaKey& key) {
 }
 
 void ShardLifecycle::Submit(std::function<void()> task) {
-  // This fails only after the pool has stopped, when the task is no longer needed.
+  // TrySubmit fails only after the pool has stopped, when the task is no longer needed.
   if (!pool_.TrySubmit(std::move(task)))
     VECTRON_LOG_DEBUG("worker: dropped a task submitted after shutdown");
 }
@@ -304,7 +305,8 @@ Status ShardLifecycle::Import(ShardId shard, const std::string& dir) {
   {
     MutexLock lock(mutex_);
     hosted = environment_.table->Find(shard);
-    // Another replica would keep entries of the log that is about to be replaced.
+    // This must be the only replica the shard ever had, because any other replica would still have
+    // entries of the log that is about to be replaced.
     if (hosted == nullptr || !IsStagingName(hosted->collection->name) ||
         hosted->info.epoch.conf_version != 1 || hosted->info.replicas.size() != 1) {
       return MakeError(Reason::kUnavailable, "the shard was moved or dropped during the restore");
@@ -365,7 +367,7 @@ void ShardLifecycle::RetryLater(const ReplicaKey& key) {
 }
 
 void ShardLifecycle::Destroy(const ReplicaKey& key) {
-  // This fails if the group is not running or the host is stopping.
+  // StopGroup fails if the group is not running or the host is stopping. Both are harmless here.
   environment_.host->StopGroup(GroupOf(key.shard)).IgnoreError();
   DeleteFiles(key);
 }
@@ -390,12 +392,13 @@ void ShardLifecycle::DeleteFiles(const ReplicaKey& key) {
   }
   if (!status.ok()) VECTRON_LOG_WARN("worker: deleting {}: {}", NameOf(key), status.ToString());
   if (in_use || !status.ok()) {
-    const Duration delay = in_use ? kInUseDelay : options_.retry_delay;
+    const Duration delay = in_use ? kInUseRetryDelay : options_.retry_delay;
     return ScheduleAfter(delay, [key](ShardLifecycle* self) {
       self->Submit([self, key] { self->DeleteFiles(key); });
     });
   }
-  // This may block until there is disk space, so let other replicas delete their files first.
+  // Deleting the log may block until there is disk space, so queue it behind the tasks that delete
+  // other replicas' files.
   Submit([this, key] { DeleteLog(key); });
 }
 
@@ -436,7 +439,7 @@ void ShardLifecycle::ConvertToSuccessor(const ReplicaKey& key, ReplicaId success
   }
   if (in_use || !status.ok()) {
     return ScheduleAfter(
-        in_use ? kInUseDelay : options_.retry_delay, [key, successor](ShardLifecycle* self) {
+        in_use ? kInUseRetryDelay : options_.retry_delay, [key, successor](ShardLifecycle* self) {
           self->Submit([self, key, successor] { self->ConvertToSuccessor(key, successor); });
         });
   }
@@ -533,7 +536,7 @@ std::vector<cluster::Tombstone> ShardLifecycle::DestroyedReplicas() const {
   return destroyed;
 }
 
-ShardLifecycle::Counts ShardLifecycle::Count() const {
+ShardLifecycle::Counts ShardLifecycle::CountByState() const {
   MutexLock lock(mutex_);
   Counts counts;
   for (const auto& [key, entry] : entries_) {

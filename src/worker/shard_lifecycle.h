@@ -89,8 +89,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   Status NotServingError(ShardId shard) const;
   // Returns OK if all replicas that the map assigns to this node are in the table.
   Status Ready() const;
-  // Like Ready, but ignores replicas that waiting will not fix: those that need disk space, and
-  // those in Failures. The error is always UNAVAILABLE.
+  // Like Ready, but ignores replicas that will not become ready on their own: those that need disk
+  // space, and those returned by Failures(). The error is always UNAVAILABLE.
   Status ReadyOrBlocked() const;
 
   // A replica that cannot serve. Transient failures are reported only after several attempts.
@@ -107,7 +107,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     size_t failed = 0;
     size_t destroying = 0;
   };
-  Counts Count() const;
+  Counts CountByState() const;
 
   enum class StopMode { kMakeDurable, kNoFlush };
   // Waits for running tasks, stops all groups and clears the table.
@@ -133,7 +133,7 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
     State state = State::kIdle;
     bool exists = false;  // The replica may have data on disk or in the log.
     bool is_tombstoned = false;
-    bool is_unassigned = false;  // Absent from the map, and a warning was logged.
+    bool logged_unassigned = false;  // Already logged that it is not in the map.
     std::optional<DesiredState> desired;
     ReplicaId successor;  // The replica that takes over its data, or 0.
     Status failure;
@@ -147,8 +147,8 @@ class ShardLifecycle : public std::enable_shared_from_this<ShardLifecycle> {
   std::string cluster_id() const;
   // Updates entries_ with this node's replicas and tombstones in `map`.
   void LoadDesiredState(const cluster::ClusterMap& map) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Returns the replica's entry. A legacy entry of the same shard, without a replica id, is
-  // adopted.
+  // Returns the replica's entry, creating it if needed. If the shard has a legacy entry (from a
+  // directory name without a replica id), that entry is moved to `key`.
   Entry& EntryOf(const ReplicaKey& key) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasEntryOf(ShardId shard) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasOtherReplicaOfShard(const ReplicaKey& key) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

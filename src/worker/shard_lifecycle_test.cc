@@ -326,12 +326,12 @@ TEST_F(ShardLifecycleTest, UnexpectedDirectoryFailsStartup) {
 TEST_F(ShardLifecycleTest, RequestsRaceWithCreateAndDrop) {
   StartWith({Collection("kept", {16})});
   std::atomic<bool> stop{false};
-  std::atomic<uint64_t> newest{17};
+  std::atomic<uint64_t> newest_shard{17};
   std::vector<std::future<void>> clients;
   for (int t = 0; t < 2; ++t) {
     clients.push_back(std::async(std::launch::async, [&, t] {
       for (uint64_t i = 0; !stop; ++i) {
-        const uint64_t shard = newest;
+        const uint64_t shard = newest_shard;
         const auto written = Upsert(shard, {MakePoint(i)});
         const auto found = Search(shard, {0, 1, 0, 1});
         for (const Status& status : {written.status(), found.status()}) {
@@ -346,7 +346,7 @@ TEST_F(ShardLifecycleTest, RequestsRaceWithCreateAndDrop) {
   }
   for (uint64_t shard = 17; shard < 32; ++shard) {
     placement_.SetCollections({Collection("kept", {16}), Collection("b", {shard})});
-    newest = shard;
+    newest_shard = shard;
     if (shard % 3 != 0) WaitReady();
   }
   stop = true;

@@ -66,7 +66,8 @@ class ShardReplica final : public SimMachine {
     return shard_->RestoreSnapshot(dir);
   }
 
-  // Shuts this instance down, because only one instance can use the disk.
+  // Simulates a power loss and reopens the shard as a new instance. This instance stays powered
+  // off, because only one instance can use the disk.
   std::shared_ptr<SimMachine> CloneDurable() const override {
     disk_->disk.CutPower();
     shard_.reset();
@@ -147,7 +148,8 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
     return EncodeOutcome(*changed_count);
   }
 
-  // A rerouted write reuses its sequence number, so routing errors are not recorded.
+  // A rerouted write reuses its sequence number, so routing errors are not cached for
+  // deduplication.
   bool IsResultCached(const ApplyResult& result) const override {
     const Reason reason = ReasonOf(result.status());
     return reason != Reason::kStaleEpoch && reason != Reason::kUnavailable;
@@ -177,7 +179,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
     return EncodeCommand(op, header);
   }
 
-  // Removes the points that are missing or were written after `not_after`.
+  // Removes from `write` the points that do not exist or were written after log index `not_after`.
   void SkipNewerPoints(uint64_t not_after, WriteOp* write) const {
     const auto is_skipped = [&](const PointId& id) {
       const auto stored = model_.points().find(id);

@@ -23,11 +23,12 @@ struct HostedShard {
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
   std::shared_ptr<shard::Shard> shard;
-  // A filter that names all fields with a payload index. Empty if there are none.
+  // A filter that references every field with a payload index. Empty if no field has one.
   FilterRef index_filter;
 
   GroupId group() const { return GroupOf(info.id); }
-  // Returns true if only one of the map and the shard reflects an added or removed vector.
+  // Returns true while a named vector is being added or removed, that is, while the cluster map and
+  // the shard disagree on the set of vectors.
   bool IsChangingVectors() const {
     const uint64_t applied = shard->fence().version();
     const auto description = shard->description();

@@ -24,7 +24,7 @@ class FakePlacement : public cluster::PlacementApi {
 
   // Replaces the collections and notifies watchers.
   void SetCollections(std::vector<cluster::CollectionInfo> collections) {
-    Change([&](cluster::ClusterMap* map) {
+    UpdateMap([&](cluster::ClusterMap* map) {
       std::set<cluster::Tombstone> removed = ReplicasOf(*map);
       map->collections.clear();
       for (cluster::CollectionInfo& info : collections) {
@@ -73,7 +73,7 @@ class FakePlacement : public cluster::PlacementApi {
     MutexLock lock(mutex_);
     registered_.clear();
   }
-  // Returns the transfer in the next heartbeat response.
+  // Adds the leader transfer to the next heartbeat response.
   void RequestTransfer(const cluster::LeaderTransfer& transfer) {
     MutexLock lock(mutex_);
     transfers_.push_back(transfer);
@@ -123,7 +123,7 @@ class FakePlacement : public cluster::PlacementApi {
   }
   void DropCollection(std::string, Deadline, Callback<bool> done) override { done(Unsupported()); }
   void GetMap(Deadline, Callback<cluster::ClusterMapPtr> done) override {
-    StatusOr<cluster::ClusterMapPtr> map = Down();
+    StatusOr<cluster::ClusterMapPtr> map = DownError();
     {
       MutexLock lock(mutex_);
       if (!down_) map = std::make_shared<cluster::ClusterMap>(map_);
@@ -131,7 +131,7 @@ class FakePlacement : public cluster::PlacementApi {
     done(std::move(map));
   }
   void WatchMap(uint64_t known_version, Deadline, Callback<cluster::ClusterMapPtr> done) override {
-    StatusOr<cluster::ClusterMapPtr> map = Down();
+    StatusOr<cluster::ClusterMapPtr> map = DownError();
     {
       MutexLock lock(mutex_);
       if (!down_ && (watches_paused_ || map_.version <= known_version)) {
@@ -147,7 +147,7 @@ class FakePlacement : public cluster::PlacementApi {
   }
   void Register(cluster::RegisterRequest request, Deadline,
                 Callback<cluster::RegisterResponse> done) override {
-    StatusOr<cluster::RegisterResponse> response = Down();
+    StatusOr<cluster::RegisterResponse> response = DownError();
     {
       MutexLock lock(mutex_);
       ++register_count_;
@@ -163,8 +163,8 @@ class FakePlacement : public cluster::PlacementApi {
   }
   void Heartbeat(cluster::HeartbeatRequest request,
                  Callback<cluster::HeartbeatResponse> done) override {
-    StatusOr<cluster::HeartbeatResponse> response = Down();
-    bool has_changes = false;
+    StatusOr<cluster::HeartbeatResponse> response = DownError();
+    bool needs_update = false;
     {
       MutexLock lock(mutex_);
       if (!down_ && !registered_.contains(request.node)) {
@@ -172,17 +172,17 @@ class FakePlacement : public cluster::PlacementApi {
       } else if (!down_) {
         ++heartbeat_count_;
         last_heartbeat_ = request;
-        has_changes = HasChanges(request);
+        needs_update = RequiresMapUpdate(request);
         response = cluster::HeartbeatResponse{map_.version, std::exchange(transfers_, {})};
       }
     }
-    if (has_changes) Change([&](cluster::ClusterMap* map) { ApplyHeartbeat(request, map); });
+    if (needs_update) UpdateMap([&](cluster::ClusterMap* map) { ApplyHeartbeat(request, map); });
     done(std::move(response));
   }
   void GetStatus(Deadline, Callback<cluster::ClusterStatus> done) override { done(Unsupported()); }
 
  private:
-  static Status Down() { return MakeError(Reason::kUnavailable, "placement is down"); }
+  static Status DownError() { return MakeError(Reason::kUnavailable, "placement is down"); }
   static Status Unsupported() {
     return MakeError(Reason::kUnsupported, "workers do not use this call");
   }
@@ -208,7 +208,7 @@ class FakePlacement : public cluster::PlacementApi {
     return nullptr;
   }
 
-  void Change(const std::function<void(cluster::ClusterMap*)>& change) {
+  void UpdateMap(const std::function<void(cluster::ClusterMap*)>& change) {
     std::vector<Callback<cluster::ClusterMapPtr>> watchers;
     cluster::ClusterMapPtr map;
     {
@@ -223,7 +223,7 @@ class FakePlacement : public cluster::PlacementApi {
 
   void ChangeMembers(ShardId shard,
                      const std::function<void(std::vector<cluster::ShardReplica>*)>& change) {
-    Change([&](cluster::ClusterMap* map) {
+    UpdateMap([&](cluster::ClusterMap* map) {
       cluster::ShardInfo* info = Find(shard, map);
       VECTRON_CHECK(info != nullptr);
       change(&info->replicas);
@@ -239,7 +239,8 @@ class FakePlacement : public cluster::PlacementApi {
            });
   }
 
-  bool HasChanges(const cluster::HeartbeatRequest& request) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+  bool RequiresMapUpdate(const cluster::HeartbeatRequest& request)
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     return !request.destroyed.empty() ||
            std::any_of(request.replicas.begin(), request.replicas.end(), [&](const auto& report) {
              return CompletesMembershipChange(report, Find(report.shard, &map_));

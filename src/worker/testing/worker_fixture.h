@@ -18,7 +18,7 @@ namespace vectron::worker::testing {
 inline constexpr NodeId kNode{1};
 inline constexpr uint32_t kDimension = 4;
 
-// Returns a collection with one L2 vector, whose shards `ids` are all on kNode.
+// Returns a collection with one L2 vector and one shard per element of `ids`, all on kNode.
 inline cluster::CollectionInfo Collection(const std::string& name, std::vector<uint64_t> ids) {
   cluster::CollectionInfo info;
   info.id = CollectionId(ids.front());
