@@ -84,8 +84,8 @@ Status Unpack(const peer::Vector& message, NamedVector* out) {
 void Pack(const OrderValue& value, peer::OrderValue* out) {
   if (const auto* integer = std::get_if<int64_t>(&value)) {
     out->set_integer(*integer);
-  } else if (const auto* large = std::get_if<uint64_t>(&value)) {
-    out->set_unsigned_integer(*large);
+  } else if (const auto* unsigned_integer = std::get_if<uint64_t>(&value)) {
+    out->set_unsigned_integer(*unsigned_integer);
   } else {
     out->set_number(std::get<double>(value));
   }
@@ -257,7 +257,8 @@ void UnpackReadHeader(const peer::ReadHeader& message, Response* out) {
   out->work_used = message.work_used();
 }
 
-// A record takes as little as two bytes in packed arrays, which ParseBounded underestimates.
+// A record takes as little as two bytes in packed arrays, so ParseBounded underestimates the memory
+// that the decoded records need. Limit their number separately.
 constexpr size_t kRecordsPerMessageMax = kDecodedBytesMax / sizeof(ScoredRecord);
 
 // `Row` is Record or ScoredRecord, possibly const.
@@ -273,13 +274,13 @@ auto& RecordOf(Row& row) {
 template <typename Row>
 void PackRecords(const std::vector<Row>& rows, peer::Records* out) {
   constexpr bool kIsScored = std::is_same_v<Row, ScoredRecord>;
-  bool has_texts = false;
+  bool has_text_ids = false;
   bool has_payloads = false;
   bool has_vectors = false;
   bool has_order_values = false;
   for (const Row& row : rows) {
     const Record& record = RecordOf(row);
-    has_texts |= !record.id.is_number();
+    has_text_ids |= !record.id.is_number();
     has_payloads |= !record.payload.empty();
     has_vectors |= !record.vectors.empty();
     has_order_values |= record.order_value.has_value();
@@ -293,7 +294,7 @@ void PackRecords(const std::vector<Row>& rows, peer::Records* out) {
     out->add_id_numbers(record.id.is_number() ? record.id.number() : 0);
     out->add_versions(record.version);
     if constexpr (kIsScored) out->add_scores(row.score);
-    if (has_texts) {
+    if (has_text_ids) {
       std::string* text = out->add_id_texts();
       if (!record.id.is_number()) *text = record.id.text();
     }
@@ -358,7 +359,8 @@ Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
   out->route = UnpackRoute(message.route());
   out->session = {message.session(), message.sequence(), message.acked_below()};
   const internal::ShardCommand& command = message.command();
-  // Only old log entries have these. Ignoring one would make the write unconditional.
+  // Only old log entries have JSON conditions. Ignoring a condition would make the write
+  // unconditional.
   if (!command.upsert_points().json_condition().empty() ||
       !command.update_vectors().json_condition().empty()) {
     return InvalidArgument("the condition is JSON text instead of a filter message");
@@ -587,8 +589,8 @@ void ToProto(const AggregationResponse& value, peer::AggregationResponse* out) {
       entry->set_text(*text);
     } else if (const auto* integer = std::get_if<int64_t>(&key)) {
       entry->set_integer(*integer);
-    } else if (const auto* large = std::get_if<uint64_t>(&key)) {
-      entry->set_unsigned_integer(*large);
+    } else if (const auto* unsigned_integer = std::get_if<uint64_t>(&key)) {
+      entry->set_unsigned_integer(*unsigned_integer);
     } else {
       entry->set_boolean(std::get<bool>(key));
     }

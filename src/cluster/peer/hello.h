@@ -47,7 +47,7 @@ class HelloService final : public ValueService {
   // `identity` is optional and must outlive the service.
   explicit HelloService(ProcessHello hello, const IdentityService* identity = nullptr);
 
-  // Replaces the description that is served.
+  // Replaces the ProcessHello that is served.
   void Set(ProcessHello hello);
 
   // Returns UNAVAILABLE, with both cluster ids, for a caller from a different cluster. Such a call

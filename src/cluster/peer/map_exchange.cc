@@ -30,10 +30,10 @@ MapExchange::MapExchange(PeerChannels* channels, const PeerDirectory* directory,
   AddCall<uint64_t, ClusterMapPtr>(
       "GetNewer", [this](ValueCall<uint64_t, ClusterMapPtr>* call, uint64_t known_version) {
         const ClusterMapPtr map = placement_.Map();
-        // Check the caller's cluster id. The id in the map is the same in a restored copy of the
-        // cluster.
-        const bool is_foreign = call->cluster_id() != channels_.identity().Self().cluster_id;
-        if (map == nullptr || map->version <= known_version || is_foreign) {
+        // Compare the cluster id that the caller sent with this node's. The id in the map cannot be
+        // used, because a restored copy of the cluster has the same one.
+        const bool is_other_cluster = call->cluster_id() != channels_.identity().Self().cluster_id;
+        if (map == nullptr || map->version <= known_version || is_other_cluster) {
           return call->Finish(MakeError(Reason::kUnavailable, "this node has no newer map"));
         }
         call->Finish(map);

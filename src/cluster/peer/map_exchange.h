@@ -16,7 +16,8 @@ namespace vectron::cluster {
 
 // Spreads the newest cluster map among the nodes while placement is down, by pull gossip. Serves
 // the map that the PlacementClient has cached, and fills that cache from other nodes. Such a map is
-// committed but may be stale, which the shards' fences detect (ADR 48). Thread-safe.
+// committed but may be stale, in which case shards reject the requests that were routed with it
+// (ADR 48). Thread-safe.
 class MapExchange final : public ValueService {
  public:
   // The pointers must outlive this object, and `channels` must be stopped before it is destroyed.

@@ -47,14 +47,14 @@ void PeerChannel::Call(const PeerCallOptions& options, std::string request,
 StatusOr<PeerChannel::Route> PeerChannel::CurrentRoute() {
   const uint64_t version = directory_.version();
   MutexLock lock(mutex_);
-  if (version == version_) return route_;
+  if (version == directory_version_) return route_;
   const std::optional<NodeInfo> info = directory_.Find(node_);
   if (!info.has_value()) {
     return MakeError(Reason::kUnavailable, fmt::format("node {} is not known", node_.value()));
   }
   VECTRON_ASSIGN_OR_RETURN(route_.direct, channels_.ToNode(*info));
   route_.store = info->store;
-  version_ = version;
+  directory_version_ = version;
   return route_;
 }
 

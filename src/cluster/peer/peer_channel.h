@@ -12,8 +12,8 @@ namespace vectron::cluster {
 
 // Sends calls to one node at its current address. While the direct connection is down, calls go
 // through a relay: another node that has successfully forwarded a probe to the target (ADR 51).
-// Only probes, not calls, are relayed to a dead target. Calls are never retried here. Thread-safe;
-// must be owned by a shared_ptr.
+// If the target is down, no probe succeeds, so no calls are relayed. Calls are never retried here.
+// Thread-safe; must be owned by a shared_ptr.
 class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
  public:
   // `channels` and `directory` must outlive the channel.
@@ -41,7 +41,8 @@ class PeerChannel : public std::enable_shared_from_this<PeerChannel> {
   const NodeId node_;
 
   Mutex mutex_;
-  uint64_t version_ ABSL_GUARDED_BY(mutex_) = 0;  // The directory version that `route_` reflects.
+  uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) =
+      0;  // The directory version that `route_` reflects.
   Route route_ ABSL_GUARDED_BY(mutex_);
   TimePoint next_probe_ ABSL_GUARDED_BY(mutex_);
   size_t probe_round_ ABSL_GUARDED_BY(mutex_) = 0;

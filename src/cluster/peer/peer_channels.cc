@@ -11,7 +11,8 @@
 namespace vectron::cluster {
 namespace {
 
-// Decoding runs at about 1 GB/s, so a larger response would delay other calls.
+// Responses above this size are decoded on a thread pool. Decoding runs at about 1 GB/s, so they
+// would delay other calls on the event loop.
 constexpr size_t kLargeResponseBytes = 64 << 10;
 // The server's timeout is shortened by up to this margin, so that its more specific error arrives
 // before the local deadline.

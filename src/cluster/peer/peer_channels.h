@@ -50,8 +50,8 @@ class PeerChannels {
   // Fails all in-flight calls and joins the threads. Idempotent.
   void Stop();
 
-  // Attaches `cluster_id` to all later calls, so that nodes of other clusters reject them. Later
-  // calls must pass the same id.
+  // Attaches `cluster_id` to all later RPCs, so that nodes of other clusters reject them. May be
+  // called again only with the same id.
   void SetCluster(std::string cluster_id);
 
   IdentityService& identity() { return *options_.identity; }

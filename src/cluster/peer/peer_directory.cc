@@ -8,14 +8,14 @@ void PeerDirectory::Update(const std::vector<NodeInfo>& nodes) {
   std::map<NodeId, NodeInfo> update;
   for (const NodeInfo& node : nodes) update.emplace(node.node, node);
   MutexLock lock(mutex_);
-  std::erase_if(moves_, [&](const auto& move) {
-    const auto node = update.find(move.first);
+  std::erase_if(address_overrides_, [&](const auto& entry) {
+    const auto node = update.find(entry.first);
     if (node == update.end()) return true;
     std::string& address = node->second.addresses.internal;
     // An empty address means that another node has taken it over and this node has not reported its
     // new one yet.
-    if (!address.empty() && address != move.second.from) return true;
-    address = move.second.to;
+    if (!address.empty() && address != entry.second.from) return true;
+    address = entry.second.to;
     return false;
   });
   if (nodes_ == update) return;
@@ -37,7 +37,8 @@ bool PeerDirectory::Relocate(NodeId node, StoreId store, const std::string& inte
   if (it == nodes_.end() || it->second.store != store) return false;
   std::string& address = it->second.addresses.internal;
   if (address == internal_address) return false;
-  moves_.try_emplace(node, Move{address, {}}).first->second.to = internal_address;
+  address_overrides_.try_emplace(node, AddressOverride{address, {}}).first->second.to =
+      internal_address;
   address = internal_address;
   version_.fetch_add(1, std::memory_order_release);
   return true;

@@ -38,14 +38,14 @@ class PeerDirectory {
   uint64_t version() const { return version_.load(std::memory_order_acquire); }
 
  private:
-  struct Move {
+  struct AddressOverride {
     std::string from;
     std::string to;
   };
 
   mutable Mutex mutex_;
   std::map<NodeId, NodeInfo> nodes_ ABSL_GUARDED_BY(mutex_);
-  std::map<NodeId, Move> moves_ ABSL_GUARDED_BY(mutex_);
+  std::map<NodeId, AddressOverride> address_overrides_ ABSL_GUARDED_BY(mutex_);
   std::atomic<uint64_t> version_{1};
   std::atomic<ClusterVersion> cluster_version_{0};
 };

@@ -10,7 +10,7 @@ namespace {
 constexpr NodeId kNode{2};
 constexpr StoreId kStore{7};
 
-NodeInfo At(const std::string& address) {
+NodeInfo NodeWithAddress(const std::string& address) {
   NodeInfo info;
   info.node = kNode;
   info.store = kStore;
@@ -20,7 +20,7 @@ NodeInfo At(const std::string& address) {
 
 class PeerDirectoryTest : public ::testing::Test {
  protected:
-  PeerDirectoryTest() { directory_.Update({At("old")}); }
+  PeerDirectoryTest() { directory_.Update({NodeWithAddress("old")}); }
 
   std::string Address() const { return directory_.Find(kNode)->addresses.internal; }
 
@@ -32,14 +32,14 @@ TEST_F(PeerDirectoryTest, RelocationLastsUntilMapAddressChanges) {
   EXPECT_TRUE(directory_.Relocate(kNode, kStore, "found"));
   EXPECT_FALSE(directory_.Relocate(kNode, kStore, "found"));
   EXPECT_GT(directory_.version(), version);
-  directory_.Update({At("old")});
+  directory_.Update({NodeWithAddress("old")});
   EXPECT_EQ(Address(), "found");
-  directory_.Update({At("")});
+  directory_.Update({NodeWithAddress("")});
   EXPECT_EQ(Address(), "found");
-  directory_.Update({At("new")});
+  directory_.Update({NodeWithAddress("new")});
   EXPECT_EQ(Address(), "new");
-  directory_.Update({At("old")});
-  EXPECT_EQ(Address(), "old") << "it moved back";
+  directory_.Update({NodeWithAddress("old")});
+  EXPECT_EQ(Address(), "old") << "the override must not apply again";
 }
 
 TEST_F(PeerDirectoryTest, RelocateIgnoresUnknownNodeOrStore) {

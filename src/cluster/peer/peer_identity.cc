@@ -88,11 +88,12 @@ class IdentityService::Handshake final : public net::ClientHandshake {
  private:
   bool IsExpected(const PeerIdentity& peer) const {
     // A copy of a cluster has the same store ids as the original.
-    const bool is_foreign = AreInDifferentClusters(peer, service_->Self());
-    if (expected_.store != StoreId() && (peer.store != expected_.store || is_foreign)) return false;
+    const bool is_other_cluster = AreInDifferentClusters(peer, service_->Self());
+    if (expected_.store != StoreId() && (peer.store != expected_.store || is_other_cluster))
+      return false;
     if (expected_.advertises_address && peer.address != address_) return false;
     if (!expected_.is_member) return true;
-    return !peer.cluster_id.empty() && !is_foreign;
+    return !peer.cluster_id.empty() && !is_other_cluster;
   }
 
   const std::shared_ptr<IdentityService> service_;

@@ -18,7 +18,7 @@ namespace vectron::cluster {
 
 struct PeerServerOptions {
   std::string listen;  // HOST:PORT. Port 0 picks a free port.
-  // Must cover the largest write plus serialization overhead.
+  // Must be at least the size of the largest write plus serialization overhead.
   size_t message_bytes_max = 128 << 20;
   // A peer that sends nothing for the interval is pinged, and disconnected if it does not respond
   // within the timeout. This only frees resources. Clients detect failures much sooner.
@@ -48,7 +48,8 @@ class PeerServer {
   // HOST:PORT, with the port that was actually bound.
   const std::string& address() const { return server_->address(); }
 
-  // See GrpcServer::Shutdown. Stop the Raft transport first, or its streams use up all of `grace`.
+  // See GrpcServer::Shutdown. Stop the Raft transport first, or its open streams make Shutdown wait
+  // for the whole `grace` period.
   void Shutdown(std::chrono::milliseconds grace) { server_->Shutdown(grace); }
 
  private:
