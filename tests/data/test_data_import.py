@@ -264,7 +264,7 @@ def test_bad_parquet_rows(tool, shared_server, stored_points, tmp_path):
     assert list(stored_points(shared_server, "bad_parquet")) == [0, 5]
 
 
-def test_modified_input_needs_restart(tool, shared_server, tmp_path):
+def test_modified_input_requires_the_restart_flag(tool, shared_server, tmp_path):
     write_jsonl(tmp_path / "in.jsonl", [*numbered_rows(3), "oops"])
     tool.fails("import", "fixed", "in.jsonl", "--batch-size", 1)
     write_jsonl(tmp_path / "in.jsonl", numbered_rows(5))
@@ -323,7 +323,7 @@ def test_transient_errors_are_retried(tool, shared_server, stored_points, tmp_pa
     remaining = {method: list(errors) for method in ("CreateCollection", "StoreVector")}
     remaining["StoreVector"].insert(0, (grpc.StatusCode.FAILED_PRECONDITION, "OUTCOME_FORGOTTEN"))
 
-    def fail_at_first(method, context, forward):
+    def inject_errors(method, context, forward):
         if not remaining.get(method):
             return forward()
         code, reason = remaining[method].pop()
@@ -331,7 +331,7 @@ def test_transient_errors_are_retried(tool, shared_server, stored_points, tmp_pa
             forward()
         abort(context, code, reason)
 
-    with grpc_proxy(shared_server.grpc_address, fail_at_first) as address:
+    with grpc_proxy(shared_server.grpc_address, inject_errors) as address:
         tool.ok("import", "retried", "in.jsonl", "--grpc", address)
     assert not any(remaining.values())
     assert stored_points(shared_server, "retried") == by_id(numbered_rows(20))
@@ -440,7 +440,7 @@ def test_memory_does_not_grow_with_the_file(tool, shared_server):
     assert max(python_bytes, *arrow_bytes) < 40 << 20
 
 
-def test_benchmark_loads_the_same_data_both_ways(binary, vectors, tmp_path):
+def test_benchmark_measures_both_import_and_ingest(binary, vectors, tmp_path):
     out = tmp_path / "result.json"
     flags = ["--binary", binary, "--rows", 200, "--rounds", 1, "--out", out]
     data_import.main(list(map(str, [vectors.base, *flags])))

@@ -1,7 +1,7 @@
 """Migration from Qdrant.
 
 No Qdrant server is used. The source is a second Vectron server, behind a proxy that adds the
-settings that only Qdrant returns. Qdrant's client checks that those responses have its format.
+settings that only Qdrant returns. Those responses are validated with qdrant_client's models.
 """
 
 import json
@@ -60,13 +60,13 @@ def source(binary, tmp_path_factory):
     directory = tmp_path_factory.mktemp("source")
     server = vectron_process.Server(binary, directory / "data", directory / "server.log")
     try:
-        fill(server.start())
+        create_source_collections(server.start())
         yield server
     finally:
         server.close()
 
 
-def fill(server):
+def create_source_collections(server):
     vectors = {
         name: {
             key: params[key]
@@ -116,7 +116,7 @@ def with_config(config):
 def test_interrupted_migration_copies_everything(tool, shared_server, stored_points, source):
     as_qdrant, scrolls = with_config(QDRANT_CONFIG), []
 
-    def fail_once(request, forward):
+    def inject_scroll_errors(request, forward):
         if request.path == "/collections/plain/points/scroll":
             scrolls.append(json.loads(request.body)["offset"])
             statuses = {1: 429, 2: 503, 5: 500}
@@ -124,7 +124,7 @@ def test_interrupted_migration_copies_everything(tool, shared_server, stored_poi
                 return statuses[len(scrolls)], b'{"status": {"error": "injected"}, "time": 0}'
         return as_qdrant(request, forward)
 
-    with rest_proxy(source.http_url, fail_once) as url:
+    with rest_proxy(source.http_url, inject_scroll_errors) as url:
         first = tool.run("migrate", url, "--batch-size", 4)
         assert first.code == 1 and "status 500: injected" in first.stderr
         second = tool.run("migrate", url, "--batch-size", 4)
@@ -215,12 +215,12 @@ def test_source_has_its_own_credentials(tool, source, tls, monkeypatch):
 
     def check(request, forward):
         keys.add(request.headers["api-key"])
-        return forward() if request.headers["api-key"] == "theirs" else (401, b"no key")
+        return forward() if request.headers["api-key"] == "source-key" else (401, b"no key")
 
     with rest_proxy(source.http_url, check, tls) as url:
-        arguments = ["migrate", url, "plain", "--rename", "secure", "--api-key", "ours"]
+        arguments = ["migrate", url, "plain", "--rename", "secure", "--api-key", "target-key"]
         assert "CERTIFICATE_VERIFY_FAILED" in tool.fails(*arguments)
         assert "status 401" in tool.fails(*arguments, "--source-ca-cert", tls.cert)
-        monkeypatch.setenv("QDRANT_API_KEY", "theirs")
+        monkeypatch.setenv("QDRANT_API_KEY", "source-key")
         tool.ok(*arguments, "--source-ca-cert", tls.cert)
-    assert keys == {None, "theirs"}
+    assert keys == {None, "source-key"}

@@ -29,7 +29,7 @@ def test_default_values_match_the_schema():
     jsonschema.validate(load(CHART / "values.yaml"), load(CHART / "values.schema.json"))
 
 
-def test_chart_and_compose_name_this_version(run):
+def test_chart_and_compose_versions_match_the_binary(run):
     version = run("--version").stdout.split()[1]
     assert load(CHART / "Chart.yaml")["appVersion"] == version
     assert f"vectron:{version}" in load(DEPLOY / "compose.yaml")["x-node"]["image"]
@@ -49,7 +49,7 @@ def test_manifests_use_existing_flags(run, path, command):
     assert used and used <= set(re.findall(r"--[a-z-]+", run(*command, "--help").stdout))
 
 
-def test_alerts_fire_when_they_should():
+def test_alert_rules_pass_promtool_lint_and_tests():
     promtool = check(ROOT / "scripts/find-promtool").splitlines()[0]
     check(promtool, "check", "rules", "--lint-fatal", CHART / "alerts.yaml")
     check(promtool, "test", "rules", ROOT / "tests/deploy/alerts_test.yaml")
@@ -96,7 +96,7 @@ def test_image_files_include_every_library_and_its_license(binary, tmp_path):
     )
     libraries = re.findall(r"=> (\S+)", listing)
     assert libraries and all(path.startswith(str(root)) for path in libraries), listing
-    # These must stay shared, so that system updates deliver their security fixes.
+    # These must be linked dynamically, so that system updates deliver their security fixes.
     for name in ("libssl.so", "libcrypto.so", "libnghttp2.so"):
         assert any(name in path for path in libraries), listing
     docs = root / "usr/share/doc"

@@ -64,7 +64,7 @@ class Vectron:
         return [(hit["id"], hit["score"]) for hit in self._call("/points/query", body)["points"]]
 
     def groups(self, body):
-        """Ids by group value. The embedded engine has no counterpart."""
+        """Returns a list of (group value, point ids). The embedded engine has no grouping API."""
         return [
             (group["id"], [hit["id"] for hit in group["hits"]])
             for group in self._call("/points/query/groups", body)["groups"]
@@ -220,9 +220,11 @@ def _query(query, using):
         case {"fusion": "dbsf"}:
             return edge.Fusion.Dbsf()
         case {"formula": {"sum": [variable, condition]}}:
-            term = edge.Expression
+            expression = edge.Expression
             return edge.Formula(
-                term.Sum([term.Variable(variable), term.Condition(_condition(condition))])
+                expression.Sum(
+                    [expression.Variable(variable), expression.Condition(_condition(condition))]
+                )
             )
     raise ValueError(query)
 

@@ -11,14 +11,14 @@ import uuid
 from engines import DIMENSION, METRICS, MULTIVECTORS, SPARSE, SPARSE_DIMENSION, VECTORS
 
 POINT_COUNT = 100
-LARGE = 1_800_000_000_000_000_000
+LARGE_INTEGER = 1_800_000_000_000_000_000
 WORDS = (
     "red Red pear pears apple running runs the a café CAFÉ cafe über Straße мир Мир "
     "it's x-ray 42 3.14 snake_case"
 ).split()
 CHINESE_WORDS = "缓存 内存 线程 日志 集群 算法 网络 学生".split()
 
-# Vectron must return the same results with and without these.
+# Vectron must return the same results with and without these payload indexes.
 OPTIONAL_INDEXES = {
     "keyword": "keyword",
     "integer": "integer",
@@ -34,7 +34,7 @@ OPTIONAL_INDEXES = {
 class Generator(random.Random):
     def __init__(self, seed):
         super().__init__(seed)
-        # These define what a condition matches, so every collection has them.
+        # These indexes change which values a condition matches, so every collection needs them.
         self.required_indexes = {
             "uuid": "uuid",
             "chinese": {"type": "text", "tokenizer": "multilingual", "min_token_len": 2},
@@ -67,7 +67,9 @@ class Generator(random.Random):
             case "keyword":
                 return self.choice(["", "a", "A", "ab", "b a", "é", "1", 'q"\\'])
             case "integer":
-                return self.choice([0, 0, LARGE, -LARGE, 2**53]) + self.randint(-2, 2)
+                return self.choice([0, 0, LARGE_INTEGER, -LARGE_INTEGER, 2**53]) + self.randint(
+                    -2, 2
+                )
             case "float":
                 return self.choice([self.randint(-3, 3), self.randint(-9, 9) / 10, 1e30])
             case "bool":
@@ -240,7 +242,7 @@ class Generator(random.Random):
         )
 
     def write(self):
-        """(operation name, body)"""
+        """Returns a random write as (operation name, request body)."""
         ids = self.sample(range(POINT_COUNT), 15)
         selection = {"filter": {"must": [{"has_id": ids}, self.filter()]}}
         field = self.choice(self._fields)
@@ -274,7 +276,7 @@ class Generator(random.Random):
         }
 
     def query(self, kind):
-        # See DENSE_COPY, which has no IDF weights.
+        # Sparse MMR is compared through DENSE_COPY, which has no IDF weights, so it excludes "idf".
         names = {"mmr": (*METRICS, *MULTIVECTORS), "sparse_mmr": ["sparse"], "idf": ["idf"]}
         body = self.nearest(names.get(kind, VECTORS))
 

@@ -1,7 +1,8 @@
 """Compares Vectron with Qdrant's embedded engine on random payloads, filters and queries.
 
-Qdrant, with payload indexes, is the reference. Vectron must agree both with the indexes on one
-shard and without them on three. VECTRON_DIFFERENTIAL_SEEDS="7 8 9" selects other seeds.
+Qdrant, with payload indexes, is the reference. Two Vectron collections must agree with it: one
+with a single shard and all indexes, and one with three shards and only the required indexes.
+VECTRON_DIFFERENTIAL_SEEDS="7 8 9" selects other seeds.
 """
 
 import contextlib
@@ -11,17 +12,18 @@ import unicodedata
 
 import pytest
 from engines import Qdrant, Vectron
-from generator import LARGE, OPTIONAL_INDEXES, POINT_COUNT, Generator
+from generator import LARGE_INTEGER, OPTIONAL_INDEXES, POINT_COUNT, Generator
 
 SEEDS = [int(seed) for seed in os.environ.get("VECTRON_DIFFERENTIAL_SEEDS", "1 2").split()]
-ALL = {"limit": 1000, "with_payload": False}
+SCROLL_ALL = {"limit": 1000, "with_payload": False}
 MULTILINGUAL = {"type": "text", "tokenizer": "multilingual"}
 
-# The intended differences follow. Both sides of each are asserted, so the list cannot go stale.
+# The intended differences follow. Both engines' results are asserted, so they cannot go stale.
 # name: (index, stored value, predicate, whether Vectron matches). Qdrant returns the opposite.
 VALUE_DIFFERENCES = {
-    # Qdrant's result depends on the index. Vectron gives the indexed result in both cases ...
-    "large integer": (None, LARGE + 1, {"range": {"lte": LARGE}}, False),
+    # Qdrant's result depends on whether the field is indexed. Vectron always returns the result
+    # that Qdrant returns with an index ...
+    "large integer": (None, LARGE_INTEGER + 1, {"range": {"lte": LARGE_INTEGER}}, False),
     "integral float": (None, 2.0, {"match": {"value": 2}}, True),
     "tokens across an array": (None, ["red", "pear"], {"match": {"text": "red pear"}}, True),
     "text without spaces": (None, "我们使用缓存来加速", {"match": {"text": "缓存"}}, True),
@@ -46,7 +48,7 @@ VALUE_DIFFERENCES = {
         True,
     ),
     # Qdrant rounds bounds to doubles, so a delete can remove neighbouring values.
-    "large bound": ("integer", LARGE, {"range": {"gte": LARGE + 1}}, False),
+    "large bound": ("integer", LARGE_INTEGER, {"range": {"gte": LARGE_INTEGER + 1}}, False),
     # Valid ISO 8601 that Qdrant ignores.
     "zone without seconds": (None, "2024-03-01T09:00Z", {"range": {"gt": "2024-01-01"}}, True),
     # The bounding box of a set of points should contain all of them.
@@ -164,7 +166,9 @@ def test_locations_out_of_range_match_nothing(shared_server, tmp_path, area):
     for engine in qdrant, Vectron(shared_server, indexes), Vectron(shared_server, {}):
         with contextlib.closing(engine):
             engine.write("upsert", {"points": points})
-            assert [row[0] for row in engine.scroll(ALL | {"filter": in_area})] == [0, 1], engine
+            assert [row[0] for row in engine.scroll(SCROLL_ALL | {"filter": in_area})] == [0, 1], (
+                engine
+            )
             # A write's condition is evaluated on the payloads instead of the index.
             cleared = [point | {"payload": {}} for point in points]
             engine.write("upsert", {"points": cleared, "update_filter": in_area})
@@ -281,7 +285,7 @@ def generate(request):
 
 
 def check_same(engines, method, body):
-    """The result on which all engines agree."""
+    """Asserts that all engines return the same result, and returns it."""
     expected, *results = [getattr(engine, method)(body) for engine in engines]
     for result in results:
         assert result == expected, str(body)
@@ -289,7 +293,7 @@ def check_same(engines, method, body):
 
 
 def test_filtered_writes_leave_the_same_payloads(engines):
-    assert len(check_same(engines, "scroll", ALL | {"with_payload": True})) > POINT_COUNT / 3
+    assert len(check_same(engines, "scroll", SCROLL_ALL | {"with_payload": True})) > POINT_COUNT / 3
 
 
 def test_filters(engines, generate):
@@ -297,7 +301,7 @@ def test_filters(engines, generate):
     # Single conditions come first, because their failures are easier to read.
     filters = [{"must": [generate.condition(depth=0)]} for _ in range(400)]
     filters += [generate.filter() for _ in range(200)]
-    counts = [len(check_same(engines, "scroll", ALL | {"filter": each})) for each in filters]
+    counts = [len(check_same(engines, "scroll", SCROLL_ALL | {"filter": each})) for each in filters]
     assert sum(0 < count < total for count in counts) > len(filters) / 2
 
 
@@ -323,7 +327,7 @@ def test_order_by(engines, generate):
             "direction": generate.choice(["asc", "desc"]),
             "start_from": generate.choice([None, generate.value(key)]),
         }
-        body = ALL | {"order_by": order, "filter": generate.filter()}
+        body = SCROLL_ALL | {"order_by": order, "filter": generate.filter()}
         sign = 1 if order["direction"] == "asc" else -1
         # Qdrant does not define the order of ties.
         expected = sorted(set(qdrant.scroll(body)), key=lambda row: (sign * row[1], row[0]))
@@ -368,7 +372,7 @@ def test_queries(engines, generate, kind):
 
 def test_groups_follow_the_ranking(engines, generate):
     qdrant, *collections = engines
-    payloads = {row[0]: row[2] for row in qdrant.scroll(ALL | {"with_payload": True})}
+    payloads = {row[0]: row[2] for row in qdrant.scroll(SCROLL_ALL | {"with_payload": True})}
     for kind in ["nearest", "rescore", "mmr"] * 10:
         body = generate.query(kind)
         key, size = generate.choice(["keyword", "integer"]), generate.randint(1, 4)

@@ -18,7 +18,7 @@ PATH_PARAMETERS = {
     "file": "index.html",
     "vector_name": "extra",
 }
-# These need several nodes, so tests/console runs them.
+# These operations need several nodes, so tests/console runs them.
 CLUSTER_OPERATIONS = {"drain_node", "move_replica"}
 
 
@@ -33,7 +33,7 @@ OPERATIONS = {
     operation["operationId"]: (method.upper(), path.format(**PATH_PARAMETERS), operation)
     for path, methods in SPEC["paths"].items()
     for method, operation in methods.items()
-    # These depend on each other, so tests/backup checks them in order.
+    # Backup and snapshot operations depend on each other, so tests/backup checks them in order.
     if operation["tags"][0] not in ("Backups", "Snapshots")
 }
 

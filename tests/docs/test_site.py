@@ -8,7 +8,7 @@ import urllib.parse
 
 from vectron_tools import ROOT
 
-TOP_LEVEL = "bench|cmake|console|deploy|docs|examples|fuzz|proto|python|scripts|src|tests"
+TOP_LEVEL_DIRS = "bench|cmake|console|deploy|docs|examples|fuzz|proto|python|scripts|src|tests"
 
 
 def read_tracked(*pathspecs):
@@ -62,7 +62,7 @@ def test_paths_in_documentation_exist():
         f"{name}: {path}"
         for name, text in read_tracked("docs/*.md", "README.md", "CONTRIBUTING.md")
         for span in re.findall(r"`([^`]+)`", without_fences(text))
-        for path in re.findall(rf"^(?:{TOP_LEVEL})/[\w./*{{,}}-]*", span)
+        for path in re.findall(rf"^(?:{TOP_LEVEL_DIRS})/[\w./*{{,}}-]*", span)
         if "..." not in path and not exists(path)
     ]
     assert not missing, "\n".join(missing)
