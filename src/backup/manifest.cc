@@ -169,8 +169,9 @@ StatusOr<Manifest> DecodeManifest(std::string_view bytes) {
   if (bytes.size() > kManifestBytesMax) {
     return Corruption(fmt::format("the manifest has more than {} bytes", kManifestBytesMax));
   }
-  VECTRON_ASSIGN_OR_RETURN(const std::string_view payload,
-                           UnwrapChecked(kManifestMagic, kManifestFormat, bytes, "the manifest"));
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::string_view payload,
+      VerifyChecksumAndUnwrap(kManifestMagic, kManifestFormat, bytes, "the manifest"));
   StatusOr<Manifest> manifest = DecodeManifestPayload(payload);
   if (manifest.ok()) return manifest;
   return Corruption("the manifest is invalid: " + std::string(manifest.status().message()));

@@ -24,9 +24,9 @@ constexpr size_t kMagicBytes = 8;
 // Header layout: magic, u32 format, u32 zero, u64 length, u64 XXH3 of format, length and payload.
 constexpr size_t kHeaderBytes = kMagicBytes + 24;
 
-Status ErrnoStatus(std::string_view what, const std::string& path, int error) {
+Status ErrnoStatus(std::string_view action, const std::string& path, int error) {
   const std::string message =
-      fmt::format("{} {}: {}", what, path, std::generic_category().message(error));
+      fmt::format("{} {}: {}", action, path, std::generic_category().message(error));
   if (error == ENOSPC || error == EDQUOT) return MakeError(Reason::kDiskFull, message);
   return Internal(message);
 }
@@ -76,7 +76,8 @@ std::string ParentOf(const std::string& path) {
 }
 
 uint64_t Checksum(uint32_t format, std::string_view payload) {
-  // XXH3 already covers the length. Using the format as the seed covers that too.
+  // XXH3 already depends on the payload length. Seeding it with the format version makes the
+  // checksum cover the version too.
   return XXH3_64bits_withSeed(payload.data(), payload.size(), format);
 }
 
@@ -137,8 +138,8 @@ std::string WrapWithChecksum(std::string_view magic, uint32_t format, std::strin
   return file;
 }
 
-StatusOr<std::string_view> UnwrapChecked(std::string_view magic, uint32_t format,
-                                         std::string_view file, const std::string& path) {
+StatusOr<std::string_view> VerifyChecksumAndUnwrap(std::string_view magic, uint32_t format,
+                                                   std::string_view file, const std::string& path) {
   VECTRON_CHECK(magic.size() == kMagicBytes);
   if (file.size() < kHeaderBytes) {
     return Corruption(

@@ -26,12 +26,12 @@ Status WriteFileAtomically(const std::string& path, std::string_view content,
 StatusOr<std::optional<std::string>> ReadWholeFile(const std::string& path);
 
 // WrapWithChecksum prefixes `payload` with a header that holds `magic` (8 bytes identifying the
-// file type), the format version, the length and a checksum. UnwrapChecked verifies the header and
-// returns the payload, or fails with CORRUPTION or INCOMPATIBLE_FORMAT. `path` is used in error
-// messages.
+// file type), the format version, the length and a checksum. VerifyChecksumAndUnwrap verifies the
+// header and returns the payload, or fails with CORRUPTION or INCOMPATIBLE_FORMAT. `path` is used
+// in error messages.
 std::string WrapWithChecksum(std::string_view magic, uint32_t format, std::string_view payload);
-StatusOr<std::string_view> UnwrapChecked(std::string_view magic, uint32_t format,
-                                         std::string_view file, const std::string& path);
+StatusOr<std::string_view> VerifyChecksumAndUnwrap(std::string_view magic, uint32_t format,
+                                                   std::string_view file, const std::string& path);
 
 // Creates the directory and its missing parents, and fsyncs the parent of each so that they survive
 // a power loss.

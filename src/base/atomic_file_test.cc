@@ -60,24 +60,25 @@ TEST_F(AtomicFileTest, WriteErrorIncludesPath) {
 TEST_F(AtomicFileTest, ReportsNonzeroReservedField) {
   std::string file = WrapWithChecksum(kMagic, 3, "payload");
   file[kMagic.size() + 4] = 1;
-  const Status status = UnwrapChecked(kMagic, 3, file, "f").status();
+  const Status status = VerifyChecksumAndUnwrap(kMagic, 3, file, "f").status();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption);
   EXPECT_NE(status.ToString().find("reserved field"), std::string::npos) << status;
 }
 
 TEST_F(AtomicFileTest, DetectsCorruptionOfAnyByte) {
   const std::string file = WrapWithChecksum(kMagic, 3, "payload");
-  EXPECT_EQ(UnwrapChecked(kMagic, 3, file, "f").value(), "payload");
+  EXPECT_EQ(VerifyChecksumAndUnwrap(kMagic, 3, file, "f").value(), "payload");
   for (size_t i = 0; i < file.size(); ++i) {
     std::string altered = file;
     altered[i] ^= 1;
-    EXPECT_FALSE(UnwrapChecked(kMagic, 3, altered, "f").ok()) << i;
+    EXPECT_FALSE(VerifyChecksumAndUnwrap(kMagic, 3, altered, "f").ok()) << i;
   }
   for (size_t size = 0; size < file.size(); ++size) {
-    EXPECT_EQ(ReasonOf(UnwrapChecked(kMagic, 3, file.substr(0, size), "f").status()),
+    EXPECT_EQ(ReasonOf(VerifyChecksumAndUnwrap(kMagic, 3, file.substr(0, size), "f").status()),
               Reason::kCorruption);
   }
-  EXPECT_EQ(ReasonOf(UnwrapChecked(kMagic, 4, file, "f").status()), Reason::kIncompatibleFormat);
+  EXPECT_EQ(ReasonOf(VerifyChecksumAndUnwrap(kMagic, 4, file, "f").status()),
+            Reason::kIncompatibleFormat);
 }
 
 }  // namespace

@@ -7,15 +7,17 @@
 namespace vectron {
 namespace {
 
-// Requests up to this size ignore a full pool, so that large requests cannot lock them out.
+// Requests up to this size are admitted even if the pool is full, so that large requests cannot
+// starve them.
 constexpr size_t kSmallRequestBytes = 256 << 10;
 
 }  // namespace
 
 Budget::Budget(Options options) : options_(std::move(options)) {
   if (options_.pool == nullptr) return;
-  // A request that could never fit in the pool must fail with a non-retryable error. The other half
-  // of the pool is left for its subrequests to the worker in the same process.
+  // A request that could never fit in the pool must fail with a non-retryable error. A request is
+  // limited to half of the pool, which leaves the other half for its subrequests to the worker in
+  // the same process.
   options_.memory_bytes_max = std::min(options_.memory_bytes_max, options_.pool->bytes_max_ / 2);
 }
 

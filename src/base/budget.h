@@ -9,20 +9,21 @@
 #include "base/clock.h"
 #include "base/error.h"
 
-// Accounting of the work and memory that a request uses (ADR 49).
+// Accounting of the work and memory that a request uses (ADR 49). To "charge" work or memory is to
+// count it against the request's limits.
 
 namespace vectron {
 
 // Costs in work units. A unit corresponds to roughly one nanosecond, but is counted, never
-// measured. Whether a write fits its budget depends on these costs and on where apply charges them,
-// so changing either requires a new shard command format.
+// measured. Whether a write fits its budget depends on these costs and on where the shard state
+// machine charges them, so changing either requires a new shard command format.
 namespace work {
 inline constexpr uint64_t kStep = 8;        // visit a JSON value or a polygon edge
 inline constexpr uint64_t kLookup = 64;     // test a value, or look up or insert a key
 inline constexpr uint64_t kRecord = 1'024;  // read a record from the store, excluding its bytes
 inline constexpr uint64_t kParsedByte = 2;  // scan a byte of JSON or text
 inline constexpr uint64_t kTokenizedByte = 16;
-// Compare two vectors of `size` components.
+// The cost of computing the distance between two vectors of `size` components.
 constexpr uint64_t Comparison(size_t size) { return kStep + size / 4; }
 }  // namespace work
 
@@ -44,9 +45,9 @@ class RequestMemoryPool {
 };
 
 // The resource limits and usage of one request. Work accumulates; memory is held by MemoryCharge
-// objects and returned when they are destroyed. Without a deadline, a cancellation flag and a pool,
-// the outcome depends only on the sequence of charges, as deterministic apply requires.
-// Thread-safe.
+// objects and returned when they are destroyed. If no deadline, cancellation flag or pool is set,
+// the outcome depends only on the sequence of charges, so all replicas get the same result when
+// they apply a Raft entry. Thread-safe.
 class Budget {
  public:
   struct Options {
@@ -55,7 +56,7 @@ class Budget {
     std::shared_ptr<RequestMemoryPool> pool = nullptr;
     const Clock* clock = nullptr;  // required with a deadline
     Deadline deadline = kNoDeadline;
-    const std::atomic<bool>* cancelled = nullptr;  // valid as long as Check is called
+    const std::atomic<bool>* cancelled = nullptr;  // must outlive all calls to Check
   };
 
   explicit Budget(Options options);
@@ -129,8 +130,8 @@ inline Status ChargeWorkOrFail(uint64_t units) {
   return ChargeWork(units) ? OkStatus() : CheckBudget();
 }
 
-// Runs `body`, which returns a Status or StatusOr, in a scope of `budget`. The budget's error
-// replaces its result.
+// Runs `body`, which returns a Status or StatusOr, in a BudgetScope for `budget`. If Budget::Check
+// fails before or after the call, returns that error instead of the result.
 template <typename Body>
 auto RunWithBudget(Budget* budget, Body&& body) -> decltype(body()) {
   const BudgetScope scope(budget);
@@ -140,18 +141,20 @@ auto RunWithBudget(Budget* budget, Body&& body) -> decltype(body()) {
   return result;
 }
 
-// Memory held against a budget. Keep it beside the data that it accounts for. Thread-safe.
+// An RAII reservation of memory from a budget. Give it the same lifetime as the data that it
+// accounts for. Thread-safe.
 class MemoryCharge {
  public:
-  // Charges this thread's budget, and must not outlive its scope.
+  // Reserves from this thread's budget. The object must not outlive the current BudgetScope.
   MemoryCharge();
   // A null budget is unlimited.
   explicit MemoryCharge(std::shared_ptr<Budget> budget)
       : owner_(std::move(budget)), budget_(owner_.get()) {}
   ~MemoryCharge() { Release(); }
 
-  // Charges nothing on failure: LIMIT_EXCEEDED if the request would exceed its budget, OVERLOADED
-  // if the pool is full. Small requests are admitted even then.
+  // Reserves `bytes` more, or reserves nothing and fails: with LIMIT_EXCEEDED if the request would
+  // exceed its budget, or with OVERLOADED if the pool is full. Small requests are admitted even if
+  // the pool is full.
   Status Add(size_t bytes);
   void Release();
 

@@ -11,8 +11,8 @@
 namespace vectron {
 
 // Like std::partial_sort, but works in steps that charge this thread's budget, so that a request
-// can stop in the middle of a long sort. Returns false, with the elements in any order, if it must
-// stop.
+// can stop in the middle of a long sort. Returns false, with the elements in any order, if the
+// request is over budget, cancelled or past its deadline.
 template <typename Iterator, typename Less>
 bool ChargedSort(Iterator first, Iterator middle, Iterator last, const Less& less) {
   constexpr ptrdiff_t kElementsPerStepMax = 16'384;

@@ -30,8 +30,8 @@ class DiskSpaceGuard {
   // exceeds the reserve by one eighth. Returns true if the set of rejected writes changed.
   bool Update(uint64_t free_bytes);
 
-  // Returns DISK_FULL if such a write must be rejected. The message includes the free space needed
-  // to resume and the relevant flag.
+  // Returns DISK_FULL if a write of kind `use` must be rejected. The message includes the free
+  // space needed to resume and the relevant flag.
   Status Check(DiskSpaceUse use) const;
   bool is_low() const { return is_low_.load(std::memory_order_relaxed); }
   uint64_t free_bytes() const { return free_bytes_.load(std::memory_order_relaxed); }

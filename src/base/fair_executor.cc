@@ -30,7 +30,8 @@ void FairExecutor::AddThread() {
 
 FairExecutor::Slot FairExecutor::TryEnter() {
   MutexLock lock(mutex_);
-  if (task_count_ + slot_count_ >= options_.concurrency || !waiting_.empty()) return Slot();
+  if (running_task_count_ + slot_count_ >= options_.concurrency || !waiting_tenants_.empty())
+    return Slot();
   ++slot_count_;
   return Slot(this);
 }
@@ -44,9 +45,9 @@ void FairExecutor::Leave() {
 bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandoned) {
   MutexLock lock(mutex_);
   if (stopping_) return false;
-  std::list<Queued>& queue = tenants_[tenant].queue;
+  std::list<QueuedTask>& queue = tenants_[tenant].queue;
   if (queue.size() >= options_.queue_count_max) return false;
-  if (queue.empty()) waiting_.push_back(tenant);
+  if (queue.empty()) waiting_tenants_.push_back(tenant);
   queue.push_back({std::move(task), std::move(is_abandoned)});
   // Notify under the lock, because the owner may destroy the executor once the task has run.
   if (NeedsThread()) wake_.NotifyOne();
@@ -54,28 +55,30 @@ bool FairExecutor::TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandone
 }
 
 std::optional<Tenant> FairExecutor::NextTenant() const {
-  if (waiting_.empty()) return std::nullopt;
-  if (task_count_ + slot_count_ < options_.concurrency) return waiting_.front();
+  if (waiting_tenants_.empty()) return std::nullopt;
+  if (running_task_count_ + slot_count_ < options_.concurrency) return waiting_tenants_.front();
   // Slots are held only briefly, so waiting for one cannot starve a tenant.
   if (slot_count_ > 0) return std::nullopt;
-  const int extra_left = options_.concurrency + options_.extra_thread_count_max - task_count_;
-  for (const Tenant tenant : waiting_) {
+  const int threads_left =
+      options_.concurrency + options_.extra_thread_count_max - running_task_count_;
+  for (const Tenant tenant : waiting_tenants_) {
     const int reserved = tenant == kSystemTenant ? 0 : 1;
-    if (extra_left > reserved && tenants_.at(tenant).running_count == 0) return tenant;
+    if (threads_left > reserved && tenants_.at(tenant).running_count == 0) return tenant;
   }
   return std::nullopt;
 }
 
 bool FairExecutor::NeedsThread() const {
-  return !waiting_.empty() && (!has_poller_ || NextTenant().has_value());
+  return !waiting_tenants_.empty() && (!has_poller_ || NextTenant().has_value());
 }
 
 void FairExecutor::Run() {
   MutexLock lock(mutex_);
   Tenant tenant = kSystemTenant;
   while (Task task = Take(&tenant)) {
-    // Keep a spare thread. Submitters do not create it: it would inherit their priority.
-    if (task_count_ == std::ssize(threads_) && options_.extra_thread_count_max > 0) {
+    // Keep a spare thread. It is created here and not in TrySubmit, where it would inherit the
+    // caller's scheduling priority.
+    if (running_task_count_ == std::ssize(threads_) && options_.extra_thread_count_max > 0) {
       try {
         AddThread();
       } catch (const std::system_error& error) {
@@ -87,7 +90,7 @@ void FairExecutor::Run() {
     task();
     task = nullptr;
     mutex_.Lock();
-    --task_count_;
+    --running_task_count_;
     TenantState& state = tenants_.at(tenant);
     if (--state.running_count == 0 && state.queue.empty()) tenants_.erase(tenant);
   }
@@ -97,8 +100,8 @@ void FairExecutor::Run() {
 FairExecutor::Task FairExecutor::Take(Tenant* tenant) {
   std::optional<Tenant> next;
   while (!(next = NextTenant()).has_value()) {
-    if (waiting_.empty() && stopping_) return nullptr;
-    if (waiting_.empty() || has_poller_) {
+    if (waiting_tenants_.empty() && stopping_) return nullptr;
+    if (waiting_tenants_.empty() || has_poller_) {
       wake_.Wait(mutex_);
     } else if (const TimePoint now = SystemClock().Now(); now >= next_poll_) {
       next_poll_ = now + kAbandonedPollPeriod;
@@ -113,16 +116,16 @@ FairExecutor::Task FairExecutor::Take(Tenant* tenant) {
   TenantState& state = tenants_.at(*tenant);
   Task task = std::move(state.queue.front().task);
   state.queue.pop_front();
-  waiting_.erase(std::find(waiting_.begin(), waiting_.end(), *tenant));
-  if (!state.queue.empty()) waiting_.push_back(*tenant);
+  waiting_tenants_.erase(std::find(waiting_tenants_.begin(), waiting_tenants_.end(), *tenant));
+  if (!state.queue.empty()) waiting_tenants_.push_back(*tenant);
   ++state.running_count;
-  ++task_count_;
+  ++running_task_count_;
   return task;
 }
 
 void FairExecutor::RunAbandoned() {
-  std::list<Queued> abandoned;
-  for (const Tenant tenant : std::exchange(waiting_, {})) {
+  std::list<QueuedTask> abandoned;
+  for (const Tenant tenant : std::exchange(waiting_tenants_, {})) {
     TenantState& state = tenants_.at(tenant);
     for (auto next = state.queue.begin(); next != state.queue.end();) {
       const auto it = next++;
@@ -130,7 +133,7 @@ void FairExecutor::RunAbandoned() {
         abandoned.splice(abandoned.end(), state.queue, it);
     }
     if (!state.queue.empty()) {
-      waiting_.push_back(tenant);
+      waiting_tenants_.push_back(tenant);
     } else if (state.running_count == 0) {
       tenants_.erase(tenant);
     }
@@ -153,7 +156,7 @@ void FairExecutor::Stop() {
 
 size_t FairExecutor::running_count() const {
   MutexLock lock(mutex_);
-  return static_cast<size_t>(task_count_ + slot_count_);
+  return static_cast<size_t>(running_task_count_ + slot_count_);
 }
 
 size_t FairExecutor::queue_length() const {

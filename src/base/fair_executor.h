@@ -71,7 +71,8 @@ class FairExecutor {
 
   // Returns false, leaving `task` with the caller, if the tenant's queue is full or the executor
   // has stopped. `is_abandoned` is polled under the executor's lock while the task waits. Once it
-  // is true, the task runs ahead of the queue and should only report its timeout.
+  // returns true (the request timed out or was cancelled), the task runs ahead of the queue and
+  // should only report that error.
   [[nodiscard]] bool TrySubmit(Tenant tenant, Task&& task, IsAbandoned is_abandoned = nullptr);
 
   // Runs the queued tasks, then joins the threads. Idempotent; not to be called from a task.
@@ -81,13 +82,13 @@ class FairExecutor {
   size_t queue_length() const;
 
  private:
-  struct Queued {
+  struct QueuedTask {
     Task task;
     IsAbandoned is_abandoned;
   };
   // Exists while its tenant has queued or running tasks.
   struct TenantState {
-    std::list<Queued> queue;
+    std::list<QueuedTask> queue;
     int running_count = 0;
   };
 
@@ -99,7 +100,8 @@ class FairExecutor {
   std::optional<Tenant> NextTenant() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Releases the lock while the abandoned tasks run.
   void RunAbandoned() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  // Whether an idle thread is needed, to start a task or to poll the waiting ones.
+  // Whether an idle thread is needed, to start a task or to poll `is_abandoned` of the queued
+  // tasks.
   bool NeedsThread() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void AddThread() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -108,8 +110,8 @@ class FairExecutor {
   CondVar wake_;
   std::map<Tenant, TenantState> tenants_ ABSL_GUARDED_BY(mutex_);
   // Tenants with queued tasks, in serving order.
-  std::deque<Tenant> waiting_ ABSL_GUARDED_BY(mutex_);
-  int task_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Tasks running on the executor's threads.
+  std::deque<Tenant> waiting_tenants_ ABSL_GUARDED_BY(mutex_);
+  int running_task_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Tasks running on the executor's threads.
   int slot_count_ ABSL_GUARDED_BY(mutex_) = 0;
   bool has_poller_ ABSL_GUARDED_BY(mutex_) = false;
   TimePoint next_poll_ ABSL_GUARDED_BY(mutex_);

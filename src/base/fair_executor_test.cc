@@ -68,7 +68,8 @@ TEST(FairExecutorTest, NeverExceedsConcurrency) {
   EXPECT_LE(running_max, 2);
 }
 
-// One regular thread, one extra and the reserved one. Tasks block until the test ends.
+// An executor with one regular thread, one extra thread and the thread reserved for kSystemTenant.
+// Tasks block until the test ends.
 class SaturatedExecutorTest : public ::testing::Test {
  protected:
   ~SaturatedExecutorTest() override { release_.set_value(); }
@@ -86,7 +87,7 @@ class SaturatedExecutorTest : public ::testing::Test {
         std::move(is_abandoned)));
     return future;
   }
-  static bool Starts(const std::future<void>& task) {
+  static bool WaitForStart(const std::future<void>& task) {
     return task.wait_for(std::chrono::seconds(30)) == std::future_status::ready;
   }
 
@@ -97,27 +98,27 @@ class SaturatedExecutorTest : public ::testing::Test {
 };
 
 TEST_F(SaturatedExecutorTest, FullQueueDoesNotAffectOtherTenants) {
-  ASSERT_TRUE(Starts(SubmitBlocking(1)));
+  ASSERT_TRUE(WaitForStart(SubmitBlocking(1)));
   SubmitBlocking(1);
   EXPECT_FALSE(executor_.TrySubmit(1, [] {}));
-  EXPECT_TRUE(Starts(SubmitBlocking(2)));
+  EXPECT_TRUE(WaitForStart(SubmitBlocking(2)));
   EXPECT_EQ(executor_.queue_length(), 1u);
 }
 
 TEST_F(SaturatedExecutorTest, LastThreadIsReservedForSystemTenant) {
-  ASSERT_TRUE(Starts(SubmitBlocking(1)));
-  ASSERT_TRUE(Starts(SubmitBlocking(2)));
+  ASSERT_TRUE(WaitForStart(SubmitBlocking(1)));
+  ASSERT_TRUE(WaitForStart(SubmitBlocking(2)));
   SubmitBlocking(3);
-  EXPECT_TRUE(Starts(SubmitBlocking(kSystemTenant)));
+  EXPECT_TRUE(WaitForStart(SubmitBlocking(kSystemTenant)));
   EXPECT_EQ(executor_.queue_length(), 1u);
 }
 
 TEST_F(SaturatedExecutorTest, AbandonedTaskSkipsTheQueue) {
-  ASSERT_TRUE(Starts(SubmitBlocking(1)));
+  ASSERT_TRUE(WaitForStart(SubmitBlocking(1)));
   const auto task = SubmitBlocking(1, [this] { return abandoned_.load(); });
   EXPECT_EQ(executor_.queue_length(), 1u);
   abandoned_ = true;
-  EXPECT_TRUE(Starts(task));
+  EXPECT_TRUE(WaitForStart(task));
 }
 
 TEST(FairExecutorTest, ServesTenantsRoundRobin) {

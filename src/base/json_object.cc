@@ -69,7 +69,7 @@ Status ForEachMember(std::string_view text, size_t depth_max, Visit visit) {
   return path.empty() ? status : Annotate(status, path);
 }
 
-StatusOr<std::vector<Member>> Members(std::string_view text) {
+StatusOr<std::vector<Member>> ParseMembers(std::string_view text) {
   std::vector<Member> members;
   if (text.empty()) return members;
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(text.size() * work::kParsedByte));
@@ -96,7 +96,7 @@ std::string Join(const std::vector<Member>& members) {
 // false.
 StatusOr<std::string> FilterMembers(std::string_view base, const std::vector<std::string>& keys,
                                     bool keep) {
-  VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, Members(base));
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, ParseMembers(base));
   for (const std::string& key : keys) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + key.size()));
   }
@@ -128,8 +128,8 @@ Status ValidateJsonObject(std::string_view text, const JsonLimits& limits) {
 
 StatusOr<std::string> MergeJsonObjects(std::string_view base, std::string_view patch,
                                        NullMember null_member) {
-  VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, Members(base));
-  VECTRON_ASSIGN_OR_RETURN(std::vector<Member> changes, Members(patch));
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Member> members, ParseMembers(base));
+  VECTRON_ASSIGN_OR_RETURN(std::vector<Member> changes, ParseMembers(patch));
   if (null_member == NullMember::kRemoves) {
     for (Member& change : changes) {
       if (change.is_null()) change.text = {};  // Erased below, along with the member it replaces.

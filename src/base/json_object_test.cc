@@ -13,7 +13,7 @@
 namespace vectron {
 namespace {
 
-std::string Message(std::string_view text, const JsonLimits& limits = {}) {
+std::string ValidationError(std::string_view text, const JsonLimits& limits = {}) {
   return std::string(ValidateJsonObject(text, limits).message());
 }
 
@@ -25,61 +25,63 @@ TEST(JsonObjectTest, AcceptsEveryKindOfValue) {
         R"({"digits":123456789012345678901234567890.00000000000000000001})",
         R"({"tiny":1e-999,"zero":0,"minus":-0,"exp":1E+5})", R"({"max":1.7976931348623157e308})",
         R"({"a":1,"a":2})", R"({"longer than eight bytes":"0123456789abcdef0123456789abcdef"})"}) {
-    EXPECT_EQ(Message(text), "") << text;
+    EXPECT_EQ(ValidationError(text), "") << text;
   }
 }
 
 TEST(JsonObjectTest, RejectsInvalidJsonWithOffset) {
-  EXPECT_EQ(Message(""), "expected an object at byte 0");
-  EXPECT_EQ(Message("[1]"), "expected an object at byte 0");
-  EXPECT_EQ(Message("{"), "expected a string at byte 1");
-  EXPECT_EQ(Message("{} x"), "unexpected text after the object at byte 3");
-  EXPECT_EQ(Message(R"({"a" 1})"), "a: expected ':' at byte 5");
-  EXPECT_EQ(Message(R"({"a":1,})"), "expected a string at byte 7");
-  EXPECT_EQ(Message(R"({"a":[1,]})"), "a[1]: expected a value at byte 8");
-  EXPECT_EQ(Message(R"({"a":[1 2]})"), "a[0]: expected ',' or ']' at byte 8");
-  EXPECT_EQ(Message(R"({"a":{"b":1 "c":2}})"), "a.b: expected ',' or '}' at byte 12");
-  EXPECT_EQ(Message(R"({"a":)"), "a: unexpected end of input at byte 5");
-  EXPECT_EQ(Message(R"({"a":nul})"), "a: expected a value at byte 5");
-  EXPECT_EQ(Message(R"({"a":NaN})"), "a: expected a value at byte 5");
-  EXPECT_EQ(Message(R"({"a":"x)"), "a: unterminated string at byte 7");
-  EXPECT_EQ(Message("{\"a\":\"1234567890\n\"}"), "a: control character in a string at byte 16");
-  EXPECT_EQ(Message(R"({"a":"\x"})"), "a: unknown escape at byte 7");
-  EXPECT_EQ(Message(R"({"a":"\u12g4"})"), "a: \\u needs four hexadecimal digits at byte 8");
-  EXPECT_EQ(Message(std::string("{\"a\0\":1}", 8)), "control character in a string at byte 3");
+  EXPECT_EQ(ValidationError(""), "expected an object at byte 0");
+  EXPECT_EQ(ValidationError("[1]"), "expected an object at byte 0");
+  EXPECT_EQ(ValidationError("{"), "expected a string at byte 1");
+  EXPECT_EQ(ValidationError("{} x"), "unexpected text after the object at byte 3");
+  EXPECT_EQ(ValidationError(R"({"a" 1})"), "a: expected ':' at byte 5");
+  EXPECT_EQ(ValidationError(R"({"a":1,})"), "expected a string at byte 7");
+  EXPECT_EQ(ValidationError(R"({"a":[1,]})"), "a[1]: expected a value at byte 8");
+  EXPECT_EQ(ValidationError(R"({"a":[1 2]})"), "a[0]: expected ',' or ']' at byte 8");
+  EXPECT_EQ(ValidationError(R"({"a":{"b":1 "c":2}})"), "a.b: expected ',' or '}' at byte 12");
+  EXPECT_EQ(ValidationError(R"({"a":)"), "a: unexpected end of input at byte 5");
+  EXPECT_EQ(ValidationError(R"({"a":nul})"), "a: expected a value at byte 5");
+  EXPECT_EQ(ValidationError(R"({"a":NaN})"), "a: expected a value at byte 5");
+  EXPECT_EQ(ValidationError(R"({"a":"x)"), "a: unterminated string at byte 7");
+  EXPECT_EQ(ValidationError("{\"a\":\"1234567890\n\"}"),
+            "a: control character in a string at byte 16");
+  EXPECT_EQ(ValidationError(R"({"a":"\x"})"), "a: unknown escape at byte 7");
+  EXPECT_EQ(ValidationError(R"({"a":"\u12g4"})"), "a: \\u needs four hexadecimal digits at byte 8");
+  EXPECT_EQ(ValidationError(std::string("{\"a\0\":1}", 8)),
+            "control character in a string at byte 3");
 }
 
 TEST(JsonObjectTest, RejectsInvalidNumbers) {
-  EXPECT_EQ(Message(R"({"a":01})"), "a: a number with a leading zero at byte 6");
-  EXPECT_EQ(Message(R"({"a":1.})"), "a: expected a digit at byte 7");
-  EXPECT_EQ(Message(R"({"a":.5})"), "a: expected a value at byte 5");
-  EXPECT_EQ(Message(R"({"a":+1})"), "a: expected a value at byte 5");
-  EXPECT_EQ(Message(R"({"a":1e})"), "a: expected a digit at byte 7");
-  EXPECT_EQ(Message(R"({"a":-})"), "a: expected a value at byte 6");
-  EXPECT_EQ(Message(R"({"a":1e999})"), "a: a number too large for a double at byte 5");
-  EXPECT_EQ(Message(R"({"a":-1e999})"), "a: a number too large for a double at byte 5");
-  EXPECT_EQ(Message(R"({"a":1)" + std::string(400, '0') + "}"),
+  EXPECT_EQ(ValidationError(R"({"a":01})"), "a: a number with a leading zero at byte 6");
+  EXPECT_EQ(ValidationError(R"({"a":1.})"), "a: expected a digit at byte 7");
+  EXPECT_EQ(ValidationError(R"({"a":.5})"), "a: expected a value at byte 5");
+  EXPECT_EQ(ValidationError(R"({"a":+1})"), "a: expected a value at byte 5");
+  EXPECT_EQ(ValidationError(R"({"a":1e})"), "a: expected a digit at byte 7");
+  EXPECT_EQ(ValidationError(R"({"a":-})"), "a: expected a value at byte 6");
+  EXPECT_EQ(ValidationError(R"({"a":1e999})"), "a: a number too large for a double at byte 5");
+  EXPECT_EQ(ValidationError(R"({"a":-1e999})"), "a: a number too large for a double at byte 5");
+  EXPECT_EQ(ValidationError(R"({"a":1)" + std::string(400, '0') + "}"),
             "a: a number too large for a double at byte 5");
-  EXPECT_EQ(Message(R"({"a":0x10})"), "a: expected ',' or '}' at byte 6");
+  EXPECT_EQ(ValidationError(R"({"a":0x10})"), "a: expected ',' or '}' at byte 6");
 }
 
 TEST(JsonObjectTest, ErrorsIncludePath) {
-  EXPECT_EQ(Message(R"({"x":[1,{"y\"}":2},"]"],"a":[[],{"b":{"c":[0,1,1e999]}}]})"),
+  EXPECT_EQ(ValidationError(R"({"x":[1,{"y\"}":2},"]"],"a":[[],{"b":{"c":[0,1,1e999]}}]})"),
             "a[1].b.c[2]: a number too large for a double at byte 47");
-  EXPECT_EQ(Message(R"({"a":1,"b":[1,{"c":2},]})"), "b[2]: expected a value at byte 22");
-  EXPECT_EQ(Message(R"({"a":{"b":1},x})"), "expected a string at byte 13");
+  EXPECT_EQ(ValidationError(R"({"a":1,"b":[1,{"c":2},]})"), "b[2]: expected a value at byte 22");
+  EXPECT_EQ(ValidationError(R"({"a":{"b":1},x})"), "expected a string at byte 13");
   std::string deep;
   for (int i = 0; i < 100; ++i) deep += R"({"key":)";
-  EXPECT_THAT(Message(deep), ::testing::StartsWith("key.key.key"));
-  EXPECT_THAT(Message(deep), ::testing::HasSubstr("...: nested deeper than 64 at byte"));
+  EXPECT_THAT(ValidationError(deep), ::testing::StartsWith("key.key.key"));
+  EXPECT_THAT(ValidationError(deep), ::testing::HasSubstr("...: nested deeper than 64 at byte"));
 }
 
 TEST(JsonObjectTest, RejectsInvalidUnicode) {
-  EXPECT_EQ(Message("{\"a\":\"\xff\"}"), "not valid UTF-8");
-  EXPECT_EQ(Message("{\"a\":\"\xc0\x80\"}"), "not valid UTF-8");
-  EXPECT_EQ(Message(R"({"a":"\ud800"})"), "a: unpaired surrogate at byte 12");
-  EXPECT_EQ(Message(R"({"a":"\udc00"})"), "a: unpaired surrogate at byte 12");
-  EXPECT_EQ(Message(R"({"a":"\ud800\u0041"})"), "a: unpaired surrogate at byte 18");
+  EXPECT_EQ(ValidationError("{\"a\":\"\xff\"}"), "not valid UTF-8");
+  EXPECT_EQ(ValidationError("{\"a\":\"\xc0\x80\"}"), "not valid UTF-8");
+  EXPECT_EQ(ValidationError(R"({"a":"\ud800"})"), "a: unpaired surrogate at byte 12");
+  EXPECT_EQ(ValidationError(R"({"a":"\udc00"})"), "a: unpaired surrogate at byte 12");
+  EXPECT_EQ(ValidationError(R"({"a":"\ud800\u0041"})"), "a: unpaired surrogate at byte 18");
 }
 
 TEST(JsonObjectTest, EnforcesSizeAndDepthLimits) {
@@ -89,13 +91,15 @@ TEST(JsonObjectTest, EnforcesSizeAndDepthLimits) {
     text.append(depth - 1, ']');
     return text + "}";
   };
-  EXPECT_EQ(Message(nested(64)), "");
-  EXPECT_THAT(Message(nested(65)), ::testing::EndsWith("...: nested deeper than 64 at byte 68"));
-  EXPECT_EQ(ReasonOf(ValidateJsonObject(nested(65), {})), Reason::kLimitExceeded);
-  EXPECT_THAT(Message(nested(100'000)),
+  EXPECT_EQ(ValidationError(nested(64)), "");
+  EXPECT_THAT(ValidationError(nested(65)),
               ::testing::EndsWith("...: nested deeper than 64 at byte 68"));
-  EXPECT_EQ(Message(R"({"a":1})", {.bytes_max = 6}), "the object has 7 bytes, the limit is 6");
-  EXPECT_EQ(Message(R"({"a":1})", {.bytes_max = 7}), "");
+  EXPECT_EQ(ReasonOf(ValidateJsonObject(nested(65), {})), Reason::kLimitExceeded);
+  EXPECT_THAT(ValidationError(nested(100'000)),
+              ::testing::EndsWith("...: nested deeper than 64 at byte 68"));
+  EXPECT_EQ(ValidationError(R"({"a":1})", {.bytes_max = 6}),
+            "the object has 7 bytes, the limit is 6");
+  EXPECT_EQ(ValidationError(R"({"a":1})", {.bytes_max = 7}), "");
 }
 
 TEST(JsonObjectTest, MergeSetsTopLevelMembersOnly) {

@@ -21,9 +21,9 @@ constexpr uint32_t kFirstFormat = 1;
 constexpr std::string_view kFileName = "/catalog";
 
 StatusOr<CheckpointState> ParseCheckpointFile(std::string_view content, const std::string& path) {
-  StatusOr<std::string_view> payload = UnwrapChecked(kMagic, kFormat, content, path);
+  StatusOr<std::string_view> payload = VerifyChecksumAndUnwrap(kMagic, kFormat, content, path);
   for (uint32_t older = kFirstFormat; !payload.ok() && older < kFormat; ++older) {
-    StatusOr<std::string_view> read = UnwrapChecked(kMagic, older, content, path);
+    StatusOr<std::string_view> read = VerifyChecksumAndUnwrap(kMagic, older, content, path);
     if (ReasonOf(read.status()) != Reason::kIncompatibleFormat) payload = std::move(read);
   }
   if (!payload.ok()) return payload.status();

@@ -547,7 +547,7 @@ TEST_F(PlacementTest, CheckpointsOfOlderFormatsAreRead) {
   const std::string path = dir_ + "/catalog";
   constexpr std::string_view kMagic = "VTRNCATL";
   const auto content = *ReadWholeFile(path);
-  const auto payload = UnwrapChecked(kMagic, 5, *content, path);
+  const auto payload = VerifyChecksumAndUnwrap(kMagic, 5, *content, path);
   ASSERT_TRUE(payload.ok()) << payload.status();
   for (const uint32_t older : {1, 2, 3, 4}) {
     ASSERT_TRUE(WriteFileAtomically(path, WrapWithChecksum(kMagic, older, *payload)).ok());

@@ -32,7 +32,7 @@ StatusOr<vectron::internal::IndexManifest> ReadManifest(const std::string& dir) 
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
   if (!file.has_value()) return Corruption(fmt::format("{} is missing", path));
   VECTRON_ASSIGN_OR_RETURN(const std::string_view payload,
-                           UnwrapChecked(kManifestMagic, kManifestFormat, *file, path));
+                           VerifyChecksumAndUnwrap(kManifestMagic, kManifestFormat, *file, path));
   vectron::internal::IndexManifest manifest;
   if (!manifest.ParseFromArray(payload.data(), static_cast<int>(payload.size()))) {
     return Corruption(fmt::format("cannot parse {}", path));

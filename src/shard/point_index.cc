@@ -146,7 +146,7 @@ Status PointIndex::LoadPooledIds(const std::string& path, std::span<const Pooled
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
   if (!file.has_value()) return Corruption(fmt::format("{} is missing", path));
   VECTRON_ASSIGN_OR_RETURN(const std::string_view keys,
-                           UnwrapChecked(kIdsMagic, kIdsFormat, *file, path));
+                           VerifyChecksumAndUnwrap(kIdsMagic, kIdsFormat, *file, path));
   std::vector<uint64_t> labels;
   labels.reserve(pooled.size());
   for (const PooledSlot& entry : pooled) labels.push_back(entry.label);

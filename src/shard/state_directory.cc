@@ -45,7 +45,7 @@ StatusOr<StateDirectory> StateDirectory::Open(const std::string& dir, bool must_
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
   if (!file.has_value()) return OpenWithoutCurrent(dir, path, must_exist);
   VECTRON_ASSIGN_OR_RETURN(const std::string_view text,
-                           UnwrapChecked(kMagic, kFormat, *file, path));
+                           VerifyChecksumAndUnwrap(kMagic, kFormat, *file, path));
   uint64_t number = 0;
   const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
   if (error != std::errc() || end != text.data() + text.size()) {

@@ -98,7 +98,7 @@ StatusOr<std::string> ReplicaDirectories::ClusterOf(const ReplicaKey& key) const
   VECTRON_ASSIGN_OR_RETURN(const std::optional<std::string> file, ReadWholeFile(path));
   if (!file.has_value()) return std::string();
   VECTRON_ASSIGN_OR_RETURN(const std::string_view cluster,
-                           UnwrapChecked(kClusterMagic, kClusterFormat, *file, path));
+                           VerifyChecksumAndUnwrap(kClusterMagic, kClusterFormat, *file, path));
   return std::string(cluster);
 }
 

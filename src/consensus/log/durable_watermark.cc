@@ -36,7 +36,7 @@ StatusOr<std::optional<LogPosition>> ReadDurableWatermark(const std::string& dir
   VECTRON_ASSIGN_OR_RETURN(const std::shared_ptr<LogFile> file, file_system->Open(path));
   VECTRON_ASSIGN_OR_RETURN(const std::string content, file->Read(0, kBytesMax));
   VECTRON_ASSIGN_OR_RETURN(const std::string_view payload,
-                           UnwrapChecked(kMagic, kFormat, content, path));
+                           VerifyChecksumAndUnwrap(kMagic, kFormat, content, path));
   Reader reader(payload);
   LogPosition synced;
   synced.segment = reader.Fixed64();

@@ -39,7 +39,7 @@ StatusOr<net::Resolver::HostIps> ReadAddresses(const std::string& dir) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
   if (!file.has_value()) return ips;
   VECTRON_ASSIGN_OR_RETURN(const auto text,
-                           UnwrapChecked(kAddressesMagic, kAddressesFormat, *file, path));
+                           VerifyChecksumAndUnwrap(kAddressesMagic, kAddressesFormat, *file, path));
   std::istringstream in{std::string(text)};
   std::string scope;
   std::getline(in, scope);

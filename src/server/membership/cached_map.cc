@@ -17,7 +17,7 @@ StatusOr<cluster::ClusterMapPtr> Load(const std::string& path) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
   if (!file.has_value()) return cluster::ClusterMapPtr();
   VECTRON_ASSIGN_OR_RETURN(const std::string_view bytes,
-                           UnwrapChecked(kCachedMapMagic, kCachedMapFormat, *file, path));
+                           VerifyChecksumAndUnwrap(kCachedMapMagic, kCachedMapFormat, *file, path));
   return cluster::Decode<cluster::ClusterMapPtr>(bytes);
 }
 

@@ -25,8 +25,9 @@ StatusOr<GenerationFile::State> GenerationFile::Load(const std::string& path) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
   // Without a file there is no previous generation, so the first one needs no acknowledgment.
   if (!file.has_value()) return State{{}, true};
-  VECTRON_ASSIGN_OR_RETURN(const std::string_view text,
-                           UnwrapChecked(kGenerationMagic, kGenerationFormat, *file, path));
+  VECTRON_ASSIGN_OR_RETURN(
+      const std::string_view text,
+      VerifyChecksumAndUnwrap(kGenerationMagic, kGenerationFormat, *file, path));
   State state;
   std::istringstream words{std::string(text)};
   words >> state.generation.number >> state.generation.mark >> state.generation.previous_mark >>

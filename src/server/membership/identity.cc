@@ -116,7 +116,7 @@ StatusOr<Identity> LoadIdentity(const std::string& dir) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
   if (file.has_value()) {
     VECTRON_ASSIGN_OR_RETURN(const std::string_view text,
-                             UnwrapChecked(kMagic, kFormat, *file, path));
+                             VerifyChecksumAndUnwrap(kMagic, kFormat, *file, path));
     return Decode(text, path);
   }
   Identity identity;
