@@ -81,8 +81,9 @@ void UnindexedQueue::Complete(const Claimed& claimed) {
     ++head;
   }
   head_.store(head, std::memory_order_release);
-  // `chunk` contains the head or the entry just before it, and the claim cursor and the end are not
-  // before it. Only readers that already hold a pointer can still access earlier chunks.
+  // `chunk` contains the head or the entry just before it, and the claim cursor and the end are in
+  // `chunk` or a later chunk. Only readers that already hold a pointer can still access earlier
+  // chunks.
   head_chunk_.store(chunk, std::memory_order_release);
   while (first != chunk) {
     Chunk* next = first->next.load(std::memory_order_acquire);

@@ -12,8 +12,8 @@
 namespace vectron::index {
 
 // A FIFO queue of the slots that are not in the graph yet. Positions increase from 0 and are never
-// reused. Entries before the head are complete: they were linked, or deleted before being linked.
-// Searches scan the entries from the head to the end.
+// reused. Entries before the head are complete: they were inserted into the graph, or deleted
+// first. Searches scan the entries from the head to the end.
 //
 // Thread safety: only the apply thread calls Append. Any graph builder thread may call Claim and
 // Complete. Any thread may call Head, End and Read, but must hold one epoch guard from before Head
@@ -31,7 +31,7 @@ class UnindexedQueue {
 
   Cursor Head() const;
   Cursor End() const;
-  // Copies up to `count_max` entries into `slots` and advances `cursor`. Returns their number,
+  // Copies up to `count_max` entries into `slots` and advances `cursor`. Returns the number copied,
   // which is 0 at the current end of the queue.
   size_t Read(Cursor* cursor, size_t count_max, Slot* slots) const;
   // Like Read, but returns only slots for which keep(slot) is true. Returns 0 only at the end.

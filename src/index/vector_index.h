@@ -27,8 +27,8 @@ inline constexpr Slot kNoSlot = ~Slot{0};
 // reserved.
 inline constexpr uint64_t kSlotsMax = (uint64_t{1} << 31) - 1;
 
-// Equivalent to 40,960 vectors of dimension 128 or 20,480 of dimension 384, which take a few tenths
-// of a millisecond to scan.
+// Default for IndexOptions::scanned_components_max. Equivalent to 40,960 vectors of dimension 128
+// or 20,480 of dimension 384, which take a few tenths of a millisecond to scan.
 inline constexpr uint64_t kScannedComponentsMax = uint64_t{10} << 20;
 
 struct IndexOptions {
@@ -39,16 +39,16 @@ struct IndexOptions {
   uint32_t ef_construction = 200;
   uint64_t seed = 1;                    // Seeds the assignment of node levels.
   uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // Times plans and checkpoints. Must outlive the index.
+  const Clock* clock = &SystemClock();  // Times filter plans and checkpoints. Not owned.
   // Quantizer training is postponed while the new codes would exceed this limit. Null means
   // unlimited.
   MemoryLimit* memory = nullptr;
   // If not null, the index and its checkpoints hold only the graph and the codes, and full vectors
   // are read from here. A search then also returns the errors of these reads.
   std::shared_ptr<const VectorSource> vector_source;
-  // An index with at most this many components, counting 128 extra per vector, is always searched
-  // exhaustively: a graph search would be barely faster and could miss results. Set to 0 to disable
-  // this rule in tests and benchmarks of the graph.
+  // An index with at most this many vector components in total (plus 128 per vector for overhead)
+  // is always searched exhaustively: a graph search would be barely faster and could miss results.
+  // Set to 0 to disable this rule in tests and benchmarks of the graph.
   uint64_t scanned_components_max = kScannedComponentsMax;
 };
 
@@ -91,8 +91,8 @@ struct SearchOptions {
 
   // Uses the full vectors throughout, as if there were no codes.
   bool ignore_codes = false;
-  // A graph search on codes rescores at least this many times k candidates. The error bounds of the
-  // codes may add more.
+  // A graph search on codes rescores at least this many times k candidates. It may rescore more if
+  // the quantization error bounds require it.
   float oversampling = 1;
   // If false, a search on low-bit codes does not read the full vectors, and both ranks by and
   // returns estimated distances. Has no effect on other searches, including exact ones.
@@ -110,8 +110,8 @@ struct SearchOptions {
   // Approximate number of live slots that pass the filter. Estimated by sampling if absent.
   std::optional<uint64_t> filter_count;
   // Whether `filter_count` is exact. A search can then stop once it has found that many matches,
-  // which avoids testing every slot if they are few and clustered. A count that is off by a few
-  // percent causes matches to be missed.
+  // which avoids testing every slot if the matches are few and clustered. A count that is off by a
+  // few percent causes matches to be missed.
   bool filter_count_is_exact = false;
   FilterPlan filter_plan = FilterPlan::kAuto;  // Override only in tests and benchmarks.
   // Breaks ties between hits with equal scores, including ties at the k-th result. A graph search
@@ -140,8 +140,8 @@ struct IndexStats {
   // Fraction of recent operations on codes that were too inaccurate and were repeated on
   // floats. Above 0.5, most operations start on floats.
   double fallback_rate = 0;
-  // Whether the index has a VectorSource but was loaded from a checkpoint with a copy of the
-  // vectors.
+  // Whether the index has a VectorSource but was loaded from a checkpoint that also contains the
+  // full vectors, and is therefore larger than necessary.
   bool has_oversized_checkpoint = false;
 };
 
@@ -173,8 +173,9 @@ class VectorIndex {
 
   virtual ~VectorIndex() = default;
 
-  // Performs the part of Load that may read from the VectorSource, which the caller can first
-  // prepare with the loaded labels. Does nothing without a source.
+  // Performs the part of loading that may read from the VectorSource. It is separate from Load so
+  // that the caller can first set up the source using the loaded labels. Does nothing without a
+  // source.
   virtual void FinishLoad() = 0;
 
   virtual const IndexOptions& options() const = 0;
@@ -192,8 +193,8 @@ class VectorIndex {
   // Marks `slot`, which must be live, as deleted. Searches that start afterwards do not return it.
   virtual void Delete(Slot slot) = 0;
 
-  // Inserts up to `count_max` unindexed vectors into the graph and returns their number. Returns 0
-  // if there are none, or if other threads have claimed them all.
+  // Inserts up to `count_max` unindexed vectors into the graph and returns the number processed.
+  // Returns 0 if there are none, or if other threads have claimed them all.
   virtual size_t LinkPending(size_t count_max) = 0;
 
   // Performs a bounded amount of work to repair the links around deleted nodes and free their
@@ -201,8 +202,8 @@ class VectorIndex {
   virtual bool Consolidate() = 0;
 
   // Returns up to k nearest live vectors that pass the filter, nearest first. Ties are broken by
-  // `label_less` or by slot. Returns INVALID_ARGUMENT for an invalid query, or the error of
-  // this thread's budget (base/budget.h), which also carries the deadline and cancellation.
+  // `label_less` or by slot. Returns INVALID_ARGUMENT for an invalid query, or an error if this
+  // thread's budget (base/budget.h) is exhausted, past its deadline or cancelled.
   virtual StatusOr<std::vector<Hit>> Search(std::span<const float> query,
                                             const SearchOptions& options) const = 0;
 
@@ -242,8 +243,8 @@ class VectorIndex {
                                  uint64_t bytes_per_second_max) const = 0;
 
   // Returns true once every vector deleted before `snapshot` has been removed from the graph, so
-  // that no later checkpoint contains it. Until then, each call makes Consolidate ignore its
-  // threshold. Thread-safe.
+  // that no later checkpoint contains it. Until then, each call makes Consolidate run even if the
+  // number of deleted vectors is below its threshold. Thread-safe.
   virtual bool PurgeDeleted(const Snapshot& snapshot) = 0;
   // Returns the labels of the vectors that keep sparsely used memory from being released. Putting
   // each again and deleting its old slot compacts the index. Thread-safe.

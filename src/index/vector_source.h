@@ -20,7 +20,7 @@ class VectorSource {
   virtual ~VectorSource() = default;
 
   // Fills `vector` with the vector that has this fingerprint, or returns false if it no longer
-  // exists. `label` is the one that it was put with, or nullopt if it has been deleted.
+  // exists. `label` is the label that was passed to Put, or nullopt if the vector has been deleted.
   virtual StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
                               std::span<float> vector) const = 0;
 };

@@ -31,7 +31,7 @@ std::vector<float> BytesOf(uint64_t slot, size_t dimension = kDimension) {
   return vector;
 }
 
-std::vector<float> Stored(const VectorStore& store, Slot slot) {
+std::vector<float> ReadStoredVector(const VectorStore& store, Slot slot) {
   std::vector<float> scratch;
   const float* stored = store.Vector(slot, &scratch);
   return std::vector<float>(stored, stored + scratch.size());
@@ -52,7 +52,7 @@ void ExpectBytes(const VectorStore& store, uint64_t count, bool kept_as_bytes) {
   for (uint64_t i = 0; i < count; ++i) {
     const auto slot = static_cast<Slot>(i);
     EXPECT_EQ(VectorStore::IsBytes(store.Row(slot)), kept_as_bytes) << i;
-    EXPECT_TRUE(SameBits(Stored(store, slot), BytesOf(i))) << i;
+    EXPECT_TRUE(SameBits(ReadStoredVector(store, slot), BytesOf(i))) << i;
   }
 }
 
@@ -61,12 +61,12 @@ TEST(FitsInBytes, AcceptsOnlyIntegersInByteRange) {
     const std::vector<float> bytes = BytesOf(3, dimension);
     EXPECT_TRUE(FitsInBytes(bytes.data(), dimension)) << dimension;
     for (size_t d = 0; d < dimension; ++d) {
-      for (const float other :
+      for (const float non_byte :
            {-0.0f, -1.0f, 0.5f, 255.5f, 256.0f, 1e-30f, std::numeric_limits<float>::denorm_min(),
             std::nextafter(255.0f, 0.0f), 1e30f}) {
         std::vector<float> vector = bytes;
-        vector[d] = other;
-        EXPECT_FALSE(FitsInBytes(vector.data(), dimension)) << other << " at " << d;
+        vector[d] = non_byte;
+        EXPECT_FALSE(FitsInBytes(vector.data(), dimension)) << non_byte << " at " << d;
       }
     }
   }
@@ -88,45 +88,45 @@ TEST(VectorStore, StoresFloatsUnlessBytesArePreferred) {
   ASSERT_TRUE(store.Reserve(1).ok());
   ASSERT_TRUE(store.Write(0, BytesOf(0).data()));
   EXPECT_FALSE(VectorStore::IsBytes(store.Row(0)));
-  EXPECT_TRUE(SameBits(Stored(store, 0), BytesOf(0)));
+  EXPECT_TRUE(SameBits(ReadStoredVector(store, 0), BytesOf(0)));
 }
 
 TEST(VectorStore, ConvertsToFloatsOnFirstNonByteVector) {
   constexpr uint64_t kSlots = 1000;
-  constexpr Slot kOther = 700;
+  constexpr Slot kNonByteSlot = 700;
   EpochManager epochs;
   VectorStore store(kDimension, true, epochs);
   ASSERT_TRUE(store.Reserve(kSlots).ok());
-  FillWithBytes(kOther, &store);
+  FillWithBytes(kNonByteSlot, &store);
   const uint64_t bytes_before = store.memory_bytes();
-  std::vector<float> other = BytesOf(kOther);
-  other[5] = -0.0f;
-  ASSERT_TRUE(store.Write(kOther, other.data()));
-  ASSERT_TRUE(store.Write(kOther + 1, BytesOf(kOther + 1).data()));
-  ExpectBytes(store, kOther, false);
-  EXPECT_TRUE(SameBits(Stored(store, kOther), other));
-  EXPECT_TRUE(SameBits(Stored(store, kOther + 1), BytesOf(kOther + 1)));
+  std::vector<float> non_byte = BytesOf(kNonByteSlot);
+  non_byte[5] = -0.0f;
+  ASSERT_TRUE(store.Write(kNonByteSlot, non_byte.data()));
+  ASSERT_TRUE(store.Write(kNonByteSlot + 1, BytesOf(kNonByteSlot + 1).data()));
+  ExpectBytes(store, kNonByteSlot, false);
+  EXPECT_TRUE(SameBits(ReadStoredVector(store, kNonByteSlot), non_byte));
+  EXPECT_TRUE(SameBits(ReadStoredVector(store, kNonByteSlot + 1), BytesOf(kNonByteSlot + 1)));
   EXPECT_GT(store.memory_bytes(), 3 * bytes_before);
 }
 
 // A row of 65,535 floats takes 256 KiB, so a slab holds 64 rows.
 TEST(VectorStore, ConvertsOnlyTheAffectedSlab) {
-  constexpr size_t kWide = kDimensionMax;
+  constexpr size_t kLargeDimension = kDimensionMax;
   constexpr uint64_t kSlots = 130;
   EpochManager epochs;
-  VectorStore store(kWide, true, epochs);
+  VectorStore store(kLargeDimension, true, epochs);
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   for (uint64_t i = 0; i < kSlots; ++i) {
-    std::vector<float> vector = BytesOf(i, kWide);
-    if (i == 64) vector[kWide - 1] = 0.5f;
+    std::vector<float> vector = BytesOf(i, kLargeDimension);
+    if (i == 64) vector[kLargeDimension - 1] = 0.5f;
     ASSERT_TRUE(store.Write(static_cast<Slot>(i), vector.data()));
   }
   for (uint64_t i = 0; i < kSlots; ++i) {
-    std::vector<float> vector = BytesOf(i, kWide);
-    if (i == 64) vector[kWide - 1] = 0.5f;
+    std::vector<float> vector = BytesOf(i, kLargeDimension);
+    if (i == 64) vector[kLargeDimension - 1] = 0.5f;
     const auto slot = static_cast<Slot>(i);
     EXPECT_EQ(VectorStore::IsBytes(store.Row(slot)), i < 64 || i >= 128) << i;
-    EXPECT_TRUE(SameBits(Stored(store, slot), vector)) << i;
+    EXPECT_TRUE(SameBits(ReadStoredVector(store, slot), vector)) << i;
   }
 }
 
@@ -139,26 +139,26 @@ TEST(VectorStore, RowStaysReadableWhileGuardIsHeld) {
   {
     const EpochManager::Guard guard = epochs.Enter();
     const std::byte* row = store.Row(0);
-    const std::vector<float> other(kDimension, 0.25f);
-    ASSERT_TRUE(store.Write(1, other.data()));
+    const std::vector<float> non_byte(kDimension, 0.25f);
+    ASSERT_TRUE(store.Write(1, non_byte.data()));
     epochs.Collect();
     store.Vector(row, before.data());
   }
   epochs.Collect();
   EXPECT_TRUE(SameBits(before, BytesOf(0)));
-  EXPECT_TRUE(SameBits(Stored(store, 0), BytesOf(0)));
+  EXPECT_TRUE(SameBits(ReadStoredVector(store, 0), BytesOf(0)));
 }
 
 TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
   constexpr uint64_t kSlots = 3000;
-  constexpr size_t kWide = 4096;  // 1,024 slots per slab.
+  constexpr size_t kLargeDimension = 4096;  // 1,024 slots per slab.
   EpochManager epochs;
-  VectorStore store(kWide, true, epochs);
+  VectorStore store(kLargeDimension, true, epochs);
   ASSERT_TRUE(store.Reserve(kSlots).ok());
   std::atomic<uint64_t> visible{0};
   std::atomic<uint64_t> mismatch_count{0};
   const auto vector_of = [](uint64_t slot) {
-    std::vector<float> vector = BytesOf(slot, kWide);
+    std::vector<float> vector = BytesOf(slot, kLargeDimension);
     if (slot % 1024 == 1000) vector[0] = 0.5f;
     return vector;
   };
@@ -171,7 +171,8 @@ TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
         if (count == 0) continue;
         const uint64_t slot = random.Below(count);
         const EpochManager::Guard guard = epochs.Enter();
-        if (!SameBits(Stored(store, static_cast<Slot>(slot)), vector_of(slot))) ++mismatch_count;
+        if (!SameBits(ReadStoredVector(store, static_cast<Slot>(slot)), vector_of(slot)))
+          ++mismatch_count;
       }
     });
   }
@@ -187,19 +188,19 @@ TEST(VectorStore, ReadsAreCorrectDuringConcurrentConversion) {
 // Distances do not depend on the storage format of the rows.
 TEST(VectorStore, ByteAndFloatStorageGiveSameDistances) {
   constexpr size_t kCount = 2000;
-  constexpr uint32_t kWide = 96;
-  Vectors vectors = testing::ByteVectors(kCount, kWide, 11);
-  const Vectors queries = ClusteredVectors(20, kWide, 12);
+  constexpr uint32_t kLargeDimension = 96;
+  Vectors vectors = testing::ByteVectors(kCount, kLargeDimension, 11);
+  const Vectors queries = ClusteredVectors(20, kLargeDimension, 12);
   for (const Metric metric : kMetrics) {
     for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
       IndexOptions options;
-      options.dimension = kWide;
+      options.dimension = kLargeDimension;
       options.metric = metric;
       options.quantization = quantization;
       const auto bytes = MakeIndex(options);
       const auto floats = MakeIndex(options);
       // Force float storage, which persists after this vector is deleted.
-      const auto first = floats->Put(std::vector<float>(kWide, 0.5f), 0);
+      const auto first = floats->Put(std::vector<float>(kLargeDimension, 0.5f), 0);
       ASSERT_TRUE(first.ok());
       floats->Delete(*first);
       PutAll(*bytes, vectors);
@@ -225,14 +226,14 @@ TEST(VectorStore, ByteAndFloatStorageGiveSameDistances) {
 // Checkpoint blocks and slabs each choose bytes or floats, and their choices can differ.
 TEST(VectorStore, RestoresFromCheckpoint) {
   constexpr size_t kCount = 5000;
-  constexpr uint32_t kWide = 4096;  // 1,024 slots per slab, 256 per block.
+  constexpr uint32_t kLargeDimension = 4096;  // 1,024 slots per slab, 256 per block.
   IndexOptions options;
-  options.dimension = kWide;
+  options.dimension = kLargeDimension;
   options.m = 4;
   options.ef_construction = 8;
   const auto vector_of = [](size_t i) {
-    std::vector<float> vector = BytesOf(i, kWide);
-    if (i == 1500 || i >= 4000) vector[i % kWide] = -0.0f;
+    std::vector<float> vector = BytesOf(i, kLargeDimension);
+    if (i == 1500 || i >= 4000) vector[i % kLargeDimension] = -0.0f;
     return vector;
   };
   const auto index = MakeIndex(options);
@@ -247,7 +248,7 @@ TEST(VectorStore, RestoresFromCheckpoint) {
     ASSERT_TRUE(SameBits(*vector, vector_of(i))) << i;
   }
   // The loaded index still converts byte slabs to floats when needed.
-  ASSERT_TRUE((*loaded)->Put(std::vector<float>(kWide, 0.5f), kCount).ok());
+  ASSERT_TRUE((*loaded)->Put(std::vector<float>(kLargeDimension, 0.5f), kCount).ok());
   EXPECT_TRUE(SameBits(*(*loaded)->GetVector(0), vector_of(0)));
 }
 

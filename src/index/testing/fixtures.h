@@ -35,6 +35,7 @@ inline uint64_t LabelOf(uint64_t i) { return i * 1'000'003 + 17; }
 std::vector<Slot> PutAll(VectorIndex& index, const Vectors& vectors);
 // Replaces the vector in `*slot` with `vector` and updates `*slot` to the new slot.
 void Replace(VectorIndex& index, Slot* slot, const std::vector<float>& vector, uint64_t label);
+// Inserts all unindexed vectors into the graph.
 void LinkAll(VectorIndex& index);
 // Calls Consolidate until there is no work left, at most `steps_max` times.
 void ConsolidateAll(VectorIndex& index, int steps_max = 100'000);

@@ -10,19 +10,20 @@ namespace {
 
 using Rows = std::vector<float>;
 
-void AddNormal(size_t dimension, double deviation, Random& random, Rows* rows) {
+void AppendNormalRow(size_t dimension, double deviation, Random& random, Rows* rows) {
   for (size_t d = 0; d < dimension; ++d) {
     rows->push_back(static_cast<float>(deviation * Normal(random)));
   }
 }
 
 // Returns `count` rows, each normally distributed around a random row of `centers`.
-Rows Around(const Rows& centers, size_t dimension, double deviation, size_t count, Random& random) {
+Rows SampleAround(const Rows& centers, size_t dimension, double deviation, size_t count,
+                  Random& random) {
   Rows rows;
   rows.reserve(count * dimension);
   for (size_t i = 0; i < count; ++i) {
     const size_t center = random.Below(centers.size() / dimension) * dimension;
-    AddNormal(dimension, deviation, random, &rows);
+    AppendNormalRow(dimension, deviation, random, &rows);
     float* const row = rows.data() + i * dimension;
     for (size_t d = 0; d < dimension; ++d) row[d] += centers[center + d];
   }
@@ -32,14 +33,14 @@ Rows Around(const Rows& centers, size_t dimension, double deviation, size_t coun
 Rows NormalRows(size_t count, size_t dimension, double deviation, Random& random) {
   Rows rows;
   rows.reserve(count * dimension);
-  for (size_t i = 0; i < count; ++i) AddNormal(dimension, deviation, random, &rows);
+  for (size_t i = 0; i < count; ++i) AppendNormalRow(dimension, deviation, random, &rows);
   return rows;
 }
 
-// Replaces one in every `rare` rows with an outlier from make().
+// Replaces one in every `period` rows with an outlier from make().
 template <typename Make>
-void ReplaceSome(size_t rare, const Make& make, SyntheticDataset* data) {
-  for (size_t i = rare / 2; i < data->count(); i += rare) {
+void InjectOutliers(size_t period, const Make& make, SyntheticDataset* data) {
+  for (size_t i = period / 2; i < data->count(); i += period) {
     const Rows row = make();
     std::copy(row.begin(), row.end(), &data->base[i * data->dimension]);
     data->outliers.push_back(static_cast<uint32_t>(i));
@@ -47,17 +48,17 @@ void ReplaceSome(size_t rare, const Make& make, SyntheticDataset* data) {
 }
 
 SyntheticDataset OneHot(size_t count, size_t query_count, Random& random) {
-  constexpr size_t kWords = 256;
+  constexpr size_t kVocabularySize = 256;
   const auto documents = [&](size_t document_count) {
-    Rows rows(document_count * kWords, 0.0f);
+    Rows rows(document_count * kVocabularySize, 0.0f);
     for (size_t i = 0; i < document_count; ++i) {
       for (uint64_t words = 1 + random.Below(3); words > 0; --words) {
-        rows[i * kWords + random.Below(kWords)] += 1;
+        rows[i * kVocabularySize + random.Below(kVocabularySize)] += 1;
       }
     }
     return rows;
   };
-  SyntheticDataset data{.dimension = kWords, .base = documents(count)};
+  SyntheticDataset data{.dimension = kVocabularySize, .base = documents(count)};
   data.queries = documents(query_count);
   return data;
 }
@@ -66,11 +67,11 @@ SyntheticDataset Recommender(size_t count, size_t query_count, Random& random) {
   constexpr size_t kFactors = 30;
   SyntheticDataset data{.metric = Metric::kDot, .dimension = kFactors + 1};
   for (size_t i = 0; i < count; ++i) {
-    AddNormal(kFactors, 0.3, random, &data.base);
+    AppendNormalRow(kFactors, 0.3, random, &data.base);
     data.base.push_back(static_cast<float>(-2 * std::log(1 - random.Uniform())));
   }
   for (size_t i = 0; i < query_count; ++i) {
-    AddNormal(kFactors, 1, random, &data.queries);
+    AppendNormalRow(kFactors, 1, random, &data.queries);
     data.queries.push_back(1);
   }
   return data;
@@ -78,10 +79,10 @@ SyntheticDataset Recommender(size_t count, size_t query_count, Random& random) {
 
 SyntheticDataset Groups(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
-  constexpr uint32_t kGroup = 70;
-  const size_t groups = (count + kGroup - 1) / kGroup;
+  constexpr uint32_t kGroupSize = 70;
+  const size_t groups = (count + kGroupSize - 1) / kGroupSize;
   const Rows members = NormalRows(groups, kDimension, 1, random);
-  SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension, .k = kGroup};
+  SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension, .k = kGroupSize};
   const auto add = [&](size_t group, Rows* rows) {
     const auto first = members.begin() + static_cast<ptrdiff_t>(group * kDimension);
     rows->insert(rows->end(), first, first + kDimension);
@@ -93,53 +94,53 @@ SyntheticDataset Groups(size_t count, size_t query_count, Random& random) {
 
 SyntheticDataset RareTopic(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 128;
-  constexpr size_t kRare = 200;  // One row in this many is on the rare topic.
+  constexpr size_t kOutlierPeriod = 200;  // One row in this many is on the rare topic.
   const Rows topics = NormalRows(2, kDimension, 2, random);
   const Rows common(topics.begin(), topics.begin() + kDimension);
   const Rows rare(topics.begin() + kDimension, topics.end());
   SyntheticDataset data{.metric = Metric::kCosine, .dimension = kDimension};
-  data.base = Around(common, kDimension, 1, count, random);
-  ReplaceSome(
-      kRare, [&] { return Around(rare, kDimension, 1, 1, random); }, &data);
-  data.queries = Around(common, kDimension, 1, query_count, random);
+  data.base = SampleAround(common, kDimension, 1, count, random);
+  InjectOutliers(
+      kOutlierPeriod, [&] { return SampleAround(rare, kDimension, 1, 1, random); }, &data);
+  data.queries = SampleAround(common, kDimension, 1, query_count, random);
   return data;
 }
 
 SyntheticDataset Outliers(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 128;
-  constexpr size_t kRare = 1000;
+  constexpr size_t kOutlierPeriod = 1000;
   const Rows centers = NormalRows(100, kDimension, 1, random);
   SyntheticDataset data{.dimension = kDimension};
-  data.base = Around(centers, kDimension, 0.5, count, random);
-  ReplaceSome(
-      kRare, [&] { return NormalRows(1, kDimension, 5, random); }, &data);
-  data.queries = Around(centers, kDimension, 0.5, query_count, random);
+  data.base = SampleAround(centers, kDimension, 0.5, count, random);
+  InjectOutliers(
+      kOutlierPeriod, [&] { return NormalRows(1, kDimension, 5, random); }, &data);
+  data.queries = SampleAround(centers, kDimension, 0.5, query_count, random);
   return data;
 }
 
 // The queries are new points drawn from the small clusters.
 SyntheticDataset Islands(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
-  constexpr size_t kRare = 20;
-  constexpr size_t kGroup = 40;
-  const Rows centers = NormalRows(count / kRare / kGroup + 1, kDimension, 3, random);
+  constexpr size_t kOutlierPeriod = 20;
+  constexpr size_t kGroupSize = 40;
+  const Rows centers = NormalRows(count / kOutlierPeriod / kGroupSize + 1, kDimension, 3, random);
   SyntheticDataset data{.dimension = kDimension};
   data.base = NormalRows(count, kDimension, 1, random);
-  ReplaceSome(
-      kRare, [&] { return Around(centers, kDimension, 0.2, 1, random); }, &data);
-  data.queries = Around(centers, kDimension, 0.2, query_count, random);
+  InjectOutliers(
+      kOutlierPeriod, [&] { return SampleAround(centers, kDimension, 0.2, 1, random); }, &data);
+  data.queries = SampleAround(centers, kDimension, 0.2, query_count, random);
   return data;
 }
 
 SyntheticDataset OffTopic(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 128;
-  constexpr size_t kRare = 200;
+  constexpr size_t kOutlierPeriod = 200;
   const Rows topics = NormalRows(200, kDimension, 1, random);
   SyntheticDataset data{.metric = Metric::kCosine, .dimension = kDimension};
-  data.base = Around(topics, kDimension, 0.5, count, random);
-  ReplaceSome(
-      kRare, [&] { return NormalRows(1, kDimension, 1, random); }, &data);
-  data.queries = Around(topics, kDimension, 0.5, query_count, random);
+  data.base = SampleAround(topics, kDimension, 0.5, count, random);
+  InjectOutliers(
+      kOutlierPeriod, [&] { return NormalRows(1, kDimension, 1, random); }, &data);
+  data.queries = SampleAround(topics, kDimension, 0.5, query_count, random);
   return data;
 }
 
@@ -153,17 +154,17 @@ SyntheticDataset NegativeProducts(size_t count, size_t query_count, Random& rand
       data.base.push_back(static_cast<float>(length * (1 + Normal(random))));
     }
   }
-  data.queries = Around(Rows(kDimension, -0.7f), kDimension, 1, query_count, random);
+  data.queries = SampleAround(Rows(kDimension, -0.7f), kDimension, 1, query_count, random);
   return data;
 }
 
 SyntheticDataset FewLong(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 32;
-  constexpr size_t kRare = 200;
+  constexpr size_t kOutlierPeriod = 200;
   SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension};
   data.base = NormalRows(count, kDimension, 1, random);
-  ReplaceSome(
-      kRare, [&] { return NormalRows(1, kDimension, 10, random); }, &data);
+  InjectOutliers(
+      kOutlierPeriod, [&] { return NormalRows(1, kDimension, 10, random); }, &data);
   data.queries = NormalRows(query_count, kDimension, 1, random);
   return data;
 }
@@ -172,7 +173,7 @@ SyntheticDataset LogNormal(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 64;
   SyntheticDataset data{.metric = Metric::kDot, .dimension = kDimension};
   for (size_t i = 0; i < count; ++i) {
-    AddNormal(kDimension, std::exp(Normal(random)), random, &data.base);
+    AppendNormalRow(kDimension, std::exp(Normal(random)), random, &data.base);
   }
   data.queries = NormalRows(query_count, kDimension, 1, random);
   return data;
@@ -182,8 +183,8 @@ SyntheticDataset Clusters(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 96;
   const Rows centers = NormalRows(300, kDimension, 1, random);
   SyntheticDataset data{.dimension = kDimension};
-  data.base = Around(centers, kDimension, 0.4, count, random);
-  data.queries = Around(centers, kDimension, 0.4, query_count, random);
+  data.base = SampleAround(centers, kDimension, 0.4, count, random);
+  data.queries = SampleAround(centers, kDimension, 0.4, query_count, random);
   return data;
 }
 
@@ -203,18 +204,18 @@ SyntheticDataset Places(size_t count, size_t query_count, Random& random) {
     towns.push_back(static_cast<float>(360 * random.Uniform() - 180));
   }
   SyntheticDataset data{.dimension = 2};
-  data.base = Around(towns, 2, 0.05, count, random);
-  data.queries = Around(towns, 2, 0.05, query_count, random);
+  data.base = SampleAround(towns, 2, 0.05, count, random);
+  data.queries = SampleAround(towns, 2, 0.05, query_count, random);
   return data;
 }
 
 SyntheticDataset Versions(size_t count, size_t query_count, Random& random) {
   constexpr size_t kDimension = 16;
-  constexpr size_t kGroup = 750;
-  const Rows first = NormalRows((count + kGroup - 1) / kGroup, kDimension, 1, random);
+  constexpr size_t kGroupSize = 750;
+  const Rows first = NormalRows((count + kGroupSize - 1) / kGroupSize, kDimension, 1, random);
   SyntheticDataset data{.dimension = kDimension};
-  data.base = Around(first, kDimension, 0.001, count, random);
-  data.queries = Around(first, kDimension, 0.001, query_count, random);
+  data.base = SampleAround(first, kDimension, 0.001, count, random);
+  data.queries = SampleAround(first, kDimension, 0.001, query_count, random);
   return data;
 }
 
@@ -247,10 +248,10 @@ std::span<const DatasetGenerator> DatasetGenerators() { return kGenerators; }
 StatusOr<SyntheticDataset> GenerateDataset(std::string_view name, size_t count, size_t query_count,
                                            uint64_t seed) {
   std::string names;
-  for (const DatasetGenerator& kind : kGenerators) {
+  for (const DatasetGenerator& generator : kGenerators) {
     Random random(seed);
-    if (kind.name == name) return kind.make(count, query_count, random);
-    names += fmt::format("{}{}", names.empty() ? "" : ", ", kind.name);
+    if (generator.name == name) return generator.make(count, query_count, random);
+    names += fmt::format("{}{}", names.empty() ? "" : ", ", generator.name);
   }
   return InvalidArgument(fmt::format("unknown dataset {}; valid names are {}", name, names));
 }

@@ -41,6 +41,7 @@ std::span<const DatasetGenerator> DatasetGenerators();
 StatusOr<SyntheticDataset> GenerateDataset(std::string_view name, size_t count, size_t query_count,
                                            uint64_t seed);
 
+// Returns a sample from the standard normal distribution.
 double Normal(Random& random);
 
 }  // namespace vectron::index::testing
