@@ -48,14 +48,14 @@ struct ShardInfo {
   // ones.
   Epoch epoch;
   std::vector<ShardReplica> replicas;
-  // The shard's leader commits the fence to its log. All shards of a collection have the same
-  // fence.
+  // Makes the shard reject requests that were routed with outdated collection metadata. The shard's
+  // leader commits the fence to its log. All shards of a collection have the same fence.
   Fence fence = {};
 
   bool operator==(const ShardInfo&) const = default;
 };
 
-// Limit per field. Every gateway keeps these fields in memory.
+// Size limit for each field of CollectionAttributes, which every gateway keeps in memory.
 inline constexpr size_t kCollectionAttributesBytesMax = 64 << 10;
 
 // Collection attributes that do not affect shards. Each is a JSON object or an empty string.
@@ -201,7 +201,7 @@ struct HeartbeatResponse {
 // can distinguish a directory restored from an older copy from one that recovered from a crash.
 struct StoreGeneration {
   uint64_t number = 0;  // 0 if never advanced.
-  // A random nonce, because a copy of the directory would reach the same `number`.
+  // A random nonce that distinguishes this directory from a copy that reached the same `number`.
   uint64_t mark = 0;
   uint64_t previous_mark = 0;  // The nonce of generation `number` - 1.
 
@@ -388,11 +388,12 @@ struct RevokeApiKey {
   bool operator==(const RevokeApiKey&) const = default;
 };
 // Completes a restore: atomically gives a staging collection (IsStagingName) its name, its
-// attributes and those of `aliases` that are unused. Idempotent. Errors: COLLECTION_NOT_FOUND,
-// COLLECTION_EXISTS, INVALID_ARGUMENT, and UNSUPPORTED before feature::kBackups.
+// attributes and those of `aliases` whose names are not taken. Idempotent. Errors:
+// COLLECTION_NOT_FOUND, COLLECTION_EXISTS, INVALID_ARGUMENT, and UNSUPPORTED before
+// feature::kBackups.
 struct PublishCollection {
   std::string staging_name;
-  CollectionId id;  // Of the staging collection.
+  CollectionId id;  // The id of the staging collection.
   std::string name;
   CollectionAttributes attributes;
   std::vector<std::string> aliases;

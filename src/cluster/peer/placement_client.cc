@@ -27,7 +27,7 @@ bool IsTransient(const Status& status) {
     case Reason::kOverloaded:
     case Reason::kDeadlineExceeded:
     case Reason::kUnknownRoute:
-    case Reason::kCorruption:  // That member has stopped applying its log.
+    case Reason::kCorruption:  // The member that responded has stopped applying its log.
     case Reason::kIncompatibleFormat:
       return true;
     default:
@@ -71,7 +71,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
         tried_members_.clear();
       }
       members = members_;
-      member = Choose();
+      member = ChooseMember();
       if (member != nullptr) {
         tried_members_.push_back(member);
         ++in_flight_;
@@ -81,7 +81,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       }
     }
     if (member == nullptr) return ScheduleNextRound();
-    if (kind_ == Kind::kRead) HedgeLater(attempt);
+    if (kind_ == Kind::kRead) ScheduleHedgedRequest(attempt);
     Callback<Response> done = [self = this->shared_from_this(), members,
                                member](StatusOr<Response> response) {
       self->OnResponse(*member, std::move(response));
@@ -94,18 +94,18 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
 
  private:
   // Picks the hinted leader if there is one, then the preferred member, then any other.
-  const Member* Choose() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
+  const Member* ChooseMember() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_) {
     const Member* next = nullptr;
     for (const Member& member : *members_) {
       if (std::find(tried_members_.begin(), tried_members_.end(), &member) != tried_members_.end())
         continue;
-      if (leader_.has_value() && member.node == leader_) return &member;
+      if (leader_hint_.has_value() && member.node == leader_hint_) return &member;
       if (next == nullptr) next = &member;
     }
     return next;
   }
 
-  void HedgeLater(int attempt) {
+  void ScheduleHedgedRequest(int attempt) {
     client_.channels_.RunAfter(client_.options_.hedge_after,
                                [weak = this->weak_from_this(), attempt] {
                                  const auto self = weak.lock();
@@ -125,13 +125,13 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
     {
       MutexLock lock(mutex_);
       --in_flight_;
-      if (should_retry) window_.RecordFailure(response.status(), SystemClock().Now());
+      if (should_retry) retry_window_.RecordFailure(response.status(), SystemClock().Now());
       if (should_retry && (!is_late || failure_.ok())) {
         // A seed may not be a member, so its error is less informative.
         if (failure_.ok() || member.node.has_value()) {
           failure_ = response.status();
         }
-        leader_ = LeaderHint(response.status());
+        leader_hint_ = LeaderHint(response.status());
       }
     }
     if (should_retry) return TryNextMember();
@@ -158,7 +158,7 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
       MutexLock lock(mutex_);
       members_ = nullptr;
       failure = failure_;
-      is_exhausted = window_.IsExhausted();
+      is_exhausted = retry_window_.IsExhausted();
     }
     if (is_exhausted) {
       return Finish(
@@ -186,8 +186,8 @@ class PlacementClient::Request : public std::enable_shared_from_this<Request<Res
   int in_flight_ ABSL_GUARDED_BY(mutex_) = 0;
   int attempt_count_ ABSL_GUARDED_BY(mutex_) = 0;
   Status failure_ ABSL_GUARDED_BY(mutex_);  // The most recent error.
-  RetryWindow window_ ABSL_GUARDED_BY(mutex_);
-  std::optional<NodeId> leader_ ABSL_GUARDED_BY(mutex_);
+  RetryWindow retry_window_ ABSL_GUARDED_BY(mutex_);
+  std::optional<NodeId> leader_hint_ ABSL_GUARDED_BY(mutex_);
 };
 
 PlacementClient::PlacementClient(const PlacementClientOptions& options, PeerChannels* channels,
@@ -195,7 +195,7 @@ PlacementClient::PlacementClient(const PlacementClientOptions& options, PeerChan
     : options_(options),
       channels_(*channels),
       directory_(*directory),
-      addresses_(options.addresses) {}
+      seed_addresses_(options.addresses) {}
 
 PlacementClient::~PlacementClient() = default;
 
@@ -204,8 +204,9 @@ PlacementClient::~PlacementClient() = default;
 void PlacementClient::AddAddresses(std::vector<std::string> addresses) {
   MutexLock lock(mutex_);
   for (std::string& address : addresses) {
-    if (std::find(addresses_.begin(), addresses_.end(), address) != addresses_.end()) continue;
-    addresses_.push_back(std::move(address));
+    if (std::find(seed_addresses_.begin(), seed_addresses_.end(), address) != seed_addresses_.end())
+      continue;
+    seed_addresses_.push_back(std::move(address));
     members_ = nullptr;
   }
 }
@@ -245,8 +246,8 @@ void PlacementClient::UpdateMap(const ClusterMapPtr& map) {
   MutexLock lock(mutex_);
   if (map->version <= (map_ == nullptr ? 0 : map_->version)) return;
   map_ = map;
-  nodes_.clear();
-  for (const ShardReplica& replica : map->placement.replicas) nodes_.push_back(replica.node);
+  member_nodes_.clear();
+  for (const ShardReplica& replica : map->placement.replicas) member_nodes_.push_back(replica.node);
   members_ = nullptr;
   directory_.set_cluster_version(map->cluster_version);
   directory_.Update(map->nodes);
@@ -262,12 +263,13 @@ std::shared_ptr<const PlacementClient::Members> PlacementClient::CurrentMembers(
 
 std::shared_ptr<const PlacementClient::Members> PlacementClient::MakeMembers() {
   Members members;
-  const std::string preferred = preferred_;
-  std::vector<NodeId> nodes = nodes_;
+  const std::string preferred = preferred_member_;
+  std::vector<NodeId> nodes = member_nodes_;
   if (self_.has_value() && std::find(nodes.begin(), nodes.end(), *self_) == nodes.end()) {
     nodes.insert(nodes.begin(), *self_);
   }
-  // There may be no map yet, or the members may have changed since.
+  // Also try every node with the placement role, because there may be no map yet, or the membership
+  // may have changed since the map was fetched.
   for (const NodeInfo& info : directory_.All()) {
     if (!info.roles.placement || info.state == NodeState::kRemoved) continue;
     if (std::find(nodes.begin(), nodes.end(), info.node) == nodes.end()) nodes.push_back(info.node);
@@ -275,9 +277,9 @@ std::shared_ptr<const PlacementClient::Members> PlacementClient::MakeMembers() {
   for (const NodeId node : nodes) members.push_back(MemberOf(node));
   // Include the seeds even if known nodes have the same addresses, because those nodes may have
   // been replaced.
-  for (const std::string& address : addresses_) {
-    // A removed node may be part of the group that a recovery replaced (ADR 64). A new node at its
-    // address is reached through the directory.
+  for (const std::string& address : seed_addresses_) {
+    // Skip the address of a removed node, which may still run the old placement group that a
+    // recovery replaced (ADR 64). A new node at its address is reached through the directory.
     const bool is_removed =
         map_ != nullptr &&
         std::any_of(map_->nodes.begin(), map_->nodes.end(), [&](const NodeInfo& info) {
@@ -317,8 +319,8 @@ PlacementClient::Member PlacementClient::MemberAt(const std::string& address) {
 
 void PlacementClient::Prefer(const Member& member) {
   MutexLock lock(mutex_);
-  if (preferred_ == member.name) return;
-  preferred_ = member.name;
+  if (preferred_member_ == member.name) return;
+  preferred_member_ = member.name;
   members_ = nullptr;
 }
 

@@ -44,7 +44,8 @@ class PlacementClient final : public PlacementApi {
   // and it receives no calls after this returns.
   void SetLocal(NodeId self, PlacementApi* placement);
 
-  // Sets a cached map, which WatchMap returns to callers without a map until a member responds.
+  // Sets a previously saved map. Until a member returns a map, WatchMap returns this one to callers
+  // whose known version is older.
   void SetCachedMap(ClusterMapPtr map);
   // Returns the newest map seen so far, or null if there is none.
   ClusterMapPtr Map();
@@ -92,16 +93,16 @@ class PlacementClient final : public PlacementApi {
   Attached<PlacementApi> local_;
 
   Mutex mutex_;
-  std::vector<std::string> addresses_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::string> seed_addresses_ ABSL_GUARDED_BY(mutex_);
   std::optional<NodeId> self_ ABSL_GUARDED_BY(mutex_);  // Set if this node is a member.
-  ClusterMapPtr cached_map_ ABSL_GUARDED_BY(mutex_);    // Null if there is no cached map.
+  ClusterMapPtr cached_map_ ABSL_GUARDED_BY(mutex_);    // See SetCachedMap. May be null.
   ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
-  std::vector<NodeId> nodes_ ABSL_GUARDED_BY(mutex_);  // The members according to the map.
+  std::vector<NodeId> member_nodes_ ABSL_GUARDED_BY(mutex_);  // The members according to the map.
   std::shared_ptr<const Members> members_ ABSL_GUARDED_BY(mutex_);
   // The directory version that `members_` was built from.
   uint64_t directory_version_ ABSL_GUARDED_BY(mutex_) = 0;
   // The last member that responded to anything but a watch.
-  std::string preferred_ ABSL_GUARDED_BY(mutex_);
+  std::string preferred_member_ ABSL_GUARDED_BY(mutex_);
   // Keyed by member name. Cached so that their connections are reused.
   StringMap<std::shared_ptr<PlacementApi>> stubs_ ABSL_GUARDED_BY(mutex_);
 };

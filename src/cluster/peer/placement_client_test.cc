@@ -43,7 +43,7 @@ class FakePlacement final : public PlacementApi {
     Respond(change, uint64_t{7}, std::move(done));
   }
   void Register(RegisterRequest request, Deadline, Callback<RegisterResponse> done) override {
-    Respond(request, registered, std::move(done));
+    Respond(request, register_response, std::move(done));
   }
   void Heartbeat(HeartbeatRequest request, Callback<HeartbeatResponse> done) override {
     Respond(request, heartbeat, std::move(done));
@@ -81,7 +81,7 @@ class FakePlacement final : public PlacementApi {
 
   const CollectionInfo info = AnyValue<CollectionInfo>(1);
   ClusterMapPtr map = AnyValue<ClusterMapPtr>(2);
-  const RegisterResponse registered = AnyValue<RegisterResponse>(3);
+  const RegisterResponse register_response = AnyValue<RegisterResponse>(3);
   const HeartbeatResponse heartbeat = AnyValue<HeartbeatResponse>(4);
   const ClusterStatus status = AnyValue<ClusterStatus>(5);
 
@@ -125,7 +125,7 @@ class PlacementClientTest : public ::testing::Test {
     auto map = std::make_shared<ClusterMap>();
     map->version = 1;
     for (uint64_t i = 1; i <= 3; ++i) {
-      Process& process = At(i);
+      Process& process = ProcessOf(i);
       process.service.Attach(&process.placement);
       process.server = *net::GrpcServer::Start({.listen = "127.0.0.1:0"}, {&process.service});
       map->nodes.push_back(
@@ -134,7 +134,7 @@ class PlacementClientTest : public ::testing::Test {
     }
     for (Process& process : processes_) process.placement.map = map;
     channels_ = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
-    MakeClient({At(1).server->address()});
+    MakeClient({ProcessOf(1).server->address()});
   }
   void TearDown() override {
     channels_->Stop();
@@ -149,7 +149,7 @@ class PlacementClientTest : public ::testing::Test {
                                                                  .retry_delay = milliseconds(1)},
                                           channels_.get(), &directory_);
   }
-  Process& At(uint64_t node) { return processes_[node - 1]; }
+  Process& ProcessOf(uint64_t node) { return processes_[node - 1]; }
 
   StatusOr<ClusterMapPtr> GetMap(Duration time = seconds(20)) {
     return SyncCall<ClusterMapPtr>([&](auto done) { client_->GetMap(In(time), std::move(done)); });
@@ -166,7 +166,7 @@ class PlacementClientTest : public ::testing::Test {
 };
 
 TEST_F(PlacementClientTest, EveryMethodRoundTrips) {
-  FakePlacement& remote = At(1).placement;
+  FakePlacement& remote = ProcessOf(1).placement;
   const auto check = [&](const auto& request, const auto& expected, auto call) {
     using Response = std::decay_t<decltype(expected)>;
     const StatusOr<Response> response = SyncCall<Response>(call);
@@ -185,7 +185,7 @@ TEST_F(PlacementClientTest, EveryMethodRoundTrips) {
   check(change, uint64_t{7},
         [&](auto done) { client_->ChangeCluster(change, kNoDeadline, std::move(done)); });
   const auto register_request = AnyValue<RegisterRequest>(13);
-  check(register_request, remote.registered,
+  check(register_request, remote.register_response,
         [&](auto done) { client_->Register(register_request, kNoDeadline, std::move(done)); });
   const auto heartbeat = AnyValue<HeartbeatRequest>(14);
   check(heartbeat, remote.heartbeat,
@@ -197,61 +197,61 @@ TEST_F(PlacementClientTest, EveryMethodRoundTrips) {
 TEST_F(PlacementClientTest, FollowsLeaderHint) {
   ASSERT_TRUE(GetMap().ok());  // Learn the members.
   for (const uint64_t node : {1, 2}) {
-    At(node).placement.Fail(NotLeader(kPlacementGroup, NodeId(3)));
+    ProcessOf(node).placement.Fail(NotLeader(kPlacementGroup, NodeId(3)));
   }
   EXPECT_TRUE(Drop().ok());
-  EXPECT_EQ(At(2).placement.call_count(), 0);
+  EXPECT_EQ(ProcessOf(2).placement.call_count(), 0);
   // Later calls go to the leader first.
-  const int calls = At(1).placement.call_count();
+  const int calls = ProcessOf(1).placement.call_count();
   EXPECT_TRUE(Drop().ok());
-  EXPECT_EQ(At(1).placement.call_count(), calls);
+  EXPECT_EQ(ProcessOf(1).placement.call_count(), calls);
 }
 
 // A member that returns a map is not necessarily receiving newer ones.
 TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
   ASSERT_TRUE(GetMap().ok());
-  At(1).placement.Fail(NotLeader(kPlacementGroup, NodeId(2)));
+  ProcessOf(1).placement.Fail(NotLeader(kPlacementGroup, NodeId(2)));
   ASSERT_TRUE(Drop().ok());
-  At(2).placement.Fail(MakeError(Reason::kUnavailable, "no newer map"));
+  ProcessOf(2).placement.Fail(MakeError(Reason::kUnavailable, "no newer map"));
   EXPECT_TRUE(SyncCall<ClusterMapPtr>([&](auto done) {
                 client_->WatchMap(0, In(seconds(20)), std::move(done));
               }).ok());
-  At(2).placement.Fail(OkStatus());
-  const int calls = At(3).placement.call_count();
+  ProcessOf(2).placement.Fail(OkStatus());
+  const int calls = ProcessOf(3).placement.call_count();
   EXPECT_EQ(calls, 1);
   EXPECT_TRUE(Drop().ok());
-  EXPECT_EQ(At(3).placement.call_count(), calls);
+  EXPECT_EQ(ProcessOf(3).placement.call_count(), calls);
 }
 
 TEST_F(PlacementClientTest, WatchReportsAnOutageAfterOneRound) {
-  At(1).placement.Fail(MakeError(Reason::kUnavailable, "no leader"));
+  ProcessOf(1).placement.Fail(MakeError(Reason::kUnavailable, "no leader"));
   const auto map = SyncCall<ClusterMapPtr>(
       [&](auto done) { client_->WatchMap(0, In(seconds(20)), std::move(done)); });
   EXPECT_EQ(ReasonOf(map.status()), Reason::kUnavailable);
-  EXPECT_EQ(At(1).placement.call_count(), 1);
+  EXPECT_EQ(ProcessOf(1).placement.call_count(), 1);
 }
 
 TEST_F(PlacementClientTest, FailsOverWhenMemberIsDownOrDetached) {
   ASSERT_TRUE(GetMap().ok());
-  At(1).server.reset();
-  At(2).service.Attach(nullptr);
+  ProcessOf(1).server.reset();
+  ProcessOf(2).service.Attach(nullptr);
   EXPECT_TRUE(Drop().ok());
-  EXPECT_EQ(At(3).placement.call_count(), 1);
+  EXPECT_EQ(ProcessOf(3).placement.call_count(), 1);
 }
 
 TEST_F(PlacementClientTest, HedgesReadWhenMemberIsUnresponsive) {
   ASSERT_TRUE(GetMap().ok());
-  At(1).placement.Stall();
-  At(2).placement.Stall();
+  ProcessOf(1).placement.Stall();
+  ProcessOf(2).placement.Stall();
   EXPECT_TRUE(GetMap().ok());
-  EXPECT_EQ(At(3).placement.call_count(), 1);
+  EXPECT_EQ(ProcessOf(3).placement.call_count(), 1);
 }
 
 TEST_F(PlacementClientTest, DoesNotRetryChangeWithUnknownOutcome) {
   ASSERT_TRUE(GetMap().ok());
-  At(1).placement.Stall();
+  ProcessOf(1).placement.Stall();
   EXPECT_EQ(ReasonOf(Drop(milliseconds(50)).status()), Reason::kOutcomeUnknown);
-  EXPECT_EQ(At(2).placement.call_count() + At(3).placement.call_count(), 0);
+  EXPECT_EQ(ProcessOf(2).placement.call_count() + ProcessOf(3).placement.call_count(), 0);
 }
 
 TEST_F(PlacementClientTest, WaitsForLeaderUntilDeadline) {
@@ -263,15 +263,15 @@ TEST_F(PlacementClientTest, WaitsForLeaderUntilDeadline) {
   EXPECT_THAT(ReasonOf(Drop(milliseconds(50)).status()),
               AnyOf(Reason::kNotLeader, Reason::kOutcomeUnknown));
   Thread election("election", ThreadPriority::kNormal, [&] {
-    while (At(2).placement.call_count() < 5) SleepUntil(In(milliseconds(1)));
-    At(2).placement.Fail(OkStatus());
+    while (ProcessOf(2).placement.call_count() < 5) SleepUntil(In(milliseconds(1)));
+    ProcessOf(2).placement.Fail(OkStatus());
   });
   EXPECT_TRUE(Drop().ok());
   election.Join();
 }
 
 TEST_F(PlacementClientTest, ReturnsNonRetryableErrors) {
-  At(1).placement.Fail(MakeError(Reason::kCollectionExists, "it exists"));
+  ProcessOf(1).placement.Fail(MakeError(Reason::kCollectionExists, "it exists"));
   EXPECT_EQ(ReasonOf(Drop().status()), Reason::kCollectionExists);
 }
 
@@ -291,8 +291,9 @@ TEST_F(PlacementClientTest, TriesLocalMemberFirst) {
 TEST_F(PlacementClientTest, TriesSeedAtOwnFormerAddress) {
   FakePlacement local;
   local.Fail(NotLeader(kPlacementGroup, NodeId(2)));
-  MakeClient({At(2).server->address()});
-  const NodeInfo before{.node = NodeId(1), .addresses = {.internal = At(2).server->address()}};
+  MakeClient({ProcessOf(2).server->address()});
+  const NodeInfo before{.node = NodeId(1),
+                        .addresses = {.internal = ProcessOf(2).server->address()}};
   directory_.Set(before);
   client_->SetLocal(NodeId(1), &local);
   EXPECT_TRUE(GetMap().ok()) << "an outdated directory entry must not hide a seed";
@@ -301,9 +302,9 @@ TEST_F(PlacementClientTest, TriesSeedAtOwnFormerAddress) {
 }
 
 TEST_F(PlacementClientTest, PendingCallFailsOnShutdown) {
-  At(1).placement.Fail(NotLeader(kPlacementGroup, std::nullopt));
+  ProcessOf(1).placement.Fail(NotLeader(kPlacementGroup, std::nullopt));
   Thread stopper("stopper", ThreadPriority::kNormal, [&] {
-    while (At(1).placement.call_count() == 0) SleepUntil(In(milliseconds(1)));
+    while (ProcessOf(1).placement.call_count() == 0) SleepUntil(In(milliseconds(1)));
     channels_->Stop();
   });
   EXPECT_FALSE(Drop().ok());

@@ -10,8 +10,8 @@ template <typename Request, typename Response, typename Invoke>
 void PlacementService::Add(std::string_view name, Invoke invoke_api) {
   using Call = ValueCall<Request, Response>;
   AddCall<Request, Response>(name, [this, invoke_api](Call* call, Request request) {
-    const Status admitted = hello_.CheckCaller(call->cluster_id());
-    if (!admitted.ok()) return call->Finish(admitted);
+    const Status caller_status = hello_.CheckCaller(call->cluster_id());
+    if (!caller_status.ok()) return call->Finish(caller_status);
     const auto placement = placement_.Enter();
     if (!placement) {
       return call->Finish(

@@ -25,8 +25,8 @@ void WorkerService::Add(std::string_view name,
                         void (WorkerApi::*method)(Request, Callback<Response>)) {
   using Call = ValueCall<Request, Response>;
   AddCall<Request, Response>(name, [this, method](Call* call, Request request) {
-    const Status admitted = hello_.CheckCaller(call->cluster_id());
-    if (!admitted.ok()) return call->Finish(admitted);
+    const Status caller_status = hello_.CheckCaller(call->cluster_id());
+    if (!caller_status.ok()) return call->Finish(caller_status);
     const auto worker = worker_.Enter();
     if (!worker)
       return call->Finish(MakeError(Reason::kStarting, "the worker has not started yet"));

@@ -38,7 +38,7 @@ class FakeWorker final : public WorkerApi {
     ++write_count_;
     changed_.NotifyAll();
     if (!error.ok()) return done(error);
-    blocks ? void(waiting_ = std::move(done)) : done(write_result);
+    blocks ? void(pending_write_ = std::move(done)) : done(write_result);
   }
   void Search(SearchRequest request, Callback<SearchResponse> done) override {
     search = request;
@@ -83,12 +83,12 @@ class FakeWorker final : public WorkerApi {
   }
   void CompleteWrite() {
     MutexLock lock(mutex_);
-    if (waiting_) std::exchange(waiting_, nullptr)(write_result);
+    if (pending_write_) std::exchange(pending_write_, nullptr)(write_result);
   }
 
   Status error;
   std::atomic<bool> blocks = false;
-  std::atomic<int> waiting_count = 0;
+  std::atomic<int> blocked_read_count = 0;
   std::atomic<int> cancelled_count = 0;
   WriteRequest write;
   SearchRequest search;
@@ -116,7 +116,7 @@ class FakeWorker final : public WorkerApi {
   void Respond(const ReadOptions& read, const Response& response, Callback<Response> done) {
     if (!error.ok()) return done(error);
     if (!blocks) return done(response);
-    ++waiting_count;
+    ++blocked_read_count;
     // Wait on another thread. A blocked server thread could not receive the cancellation.
     auto shared = std::make_shared<Callback<Response>>(std::move(done));
     readers_.push_back(std::make_unique<Thread>(
@@ -130,7 +130,7 @@ class FakeWorker final : public WorkerApi {
   Mutex mutex_;
   CondVar changed_;
   int write_count_ ABSL_GUARDED_BY(mutex_) = 0;
-  Callback<WriteResult> waiting_ ABSL_GUARDED_BY(mutex_);
+  Callback<WriteResult> pending_write_ ABSL_GUARDED_BY(mutex_);
   std::vector<std::unique_ptr<Thread>> readers_;
 };
 
@@ -140,9 +140,9 @@ class WorkerStubsTest : public ::testing::Test {
     service_.Attach(&worker_);
     server_ = *net::GrpcServer::Start({.listen = "127.0.0.1:0", .thread_count = 2},
                                       {&service_, identity_.get()});
-    network_ = std::make_unique<TcpProxy>(PortOf(server_->address()));
+    proxy_ = std::make_unique<TcpProxy>(PortOf(server_->address()));
     channels_ = *PeerChannels::Start(vectron::testing::OptionsWithLongTimeouts());
-    SetAddress(network_->address());
+    SetAddress(proxy_->address());
     stubs_ = std::make_unique<WorkerStubs>(channels_.get(), &directory_);
     stub_ = stubs_->Find(kNode);
   }
@@ -168,7 +168,7 @@ class WorkerStubsTest : public ::testing::Test {
   WorkerService service_{&hello_};
   const std::shared_ptr<IdentityService> identity_ = std::make_shared<IdentityService>();
   std::unique_ptr<net::GrpcServer> server_;
-  std::unique_ptr<TcpProxy> network_;
+  std::unique_ptr<TcpProxy> proxy_;
   std::unique_ptr<PeerChannels> channels_;
   PeerDirectory directory_;
   std::unique_ptr<WorkerStubs> stubs_;
@@ -248,7 +248,7 @@ TEST_F(WorkerStubsTest, CancellationReachesWorker) {
   SearchRequest request;
   request.read.cancelled = &cancelled;
   Thread canceller("canceller", ThreadPriority::kNormal, [&] {
-    while (worker_.waiting_count == 0) SleepUntil(SystemClock().Now() + milliseconds(1));
+    while (worker_.blocked_read_count == 0) SleepUntil(SystemClock().Now() + milliseconds(1));
     cancelled = true;
   });
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Search, request).status()), Reason::kCancelled);
@@ -256,7 +256,7 @@ TEST_F(WorkerStubsTest, CancellationReachesWorker) {
   request.read.cancelled = nullptr;
   request.read.deadline = SystemClock().Now() + milliseconds(30);
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Search, request).status()), Reason::kDeadlineExceeded);
-  while (worker_.cancelled_count < worker_.waiting_count)
+  while (worker_.cancelled_count < worker_.blocked_read_count)
     SleepUntil(SystemClock().Now() + milliseconds(1));
 }
 
@@ -264,7 +264,7 @@ TEST_F(WorkerStubsTest, WriteWithLostResponseHasUnknownOutcome) {
   worker_.blocks = true;
   Thread breaker("breaker", ThreadPriority::kNormal, [&] {
     worker_.WaitForWrite();
-    network_->Break();
+    proxy_->Break();
   });
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kOutcomeUnknown);
   breaker.Join();
@@ -319,7 +319,7 @@ TEST_F(WorkerStubsTest, RelayPreservesResponseAndUnknownOutcome) {
   worker_.blocks = true;
   Thread breaker("breaker", ThreadPriority::kNormal, [&] {
     worker_.WaitForWrite();
-    network_->Break();
+    proxy_->Break();
   });
   EXPECT_EQ(ReasonOf(Call(&WorkerApi::Write, WriteRequest()).status()), Reason::kOutcomeUnknown);
   breaker.Join();

@@ -118,7 +118,7 @@ class ValueFiller {
     params->set_ef(static_cast<uint32_t>(AnyNumber()));
     if (random_.Below(2) == 0) params->set_score_threshold(0);
   }
-  // These types have invariants that their messages rely on.
+  // The following types have invariants that their protobuf encoding relies on.
   void Fill(VersionRange* versions) {
     versions->min = static_cast<ClusterVersion>(1 + random_.Below(9));
     versions->max = static_cast<ClusterVersion>(versions->min + random_.Below(9));
@@ -137,7 +137,7 @@ class ValueFiller {
     for (auto& [name, info] : map->collections) info.config.name = name;
     for (auto& [hash, key] : map->api_keys) key.secret_hash = hash;
   }
-  // These fields are not serialized.
+  // The following overloads keep the default values of fields that are not serialized.
   void Fill(consensus::GroupMessage* message) {
     FillFields(message);
     message->is_urgent = false;
