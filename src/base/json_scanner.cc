@@ -18,7 +18,7 @@ bool IsDigit(char c) { return c >= '0' && c <= '9'; }
 
 // Returns whether none of the eight bytes is '"', '\' or a control character. Uses the "has a byte
 // less than n" trick (Hacker's Delight, section 6-1).
-bool AllPlain(uint64_t word) {
+bool HasNoSpecialBytes(uint64_t word) {
   constexpr uint64_t kOnes = 0x0101010101010101u;
   constexpr uint64_t kHighs = 0x8080808080808080u;
   const auto has_zero = [](uint64_t v) { return (v - kOnes) & ~v & kHighs; };
@@ -38,27 +38,27 @@ int HexDigit(char c) {
   return -1;
 }
 
-unsigned Hex4(const char* digits) {
+unsigned ParseHex4(const char* digits) {
   unsigned value = 0;
   for (int i = 0; i < 4; ++i) value = value * 16 + static_cast<unsigned>(HexDigit(digits[i]));
   return value;
 }
 
-void AppendUtf8(unsigned point, std::string* out) {
-  if (point < 0x80) {
-    out->push_back(static_cast<char>(point));
-  } else if (point < 0x800) {
-    out->push_back(static_cast<char>(0xc0 | (point >> 6)));
-    out->push_back(static_cast<char>(0x80 | (point & 0x3f)));
-  } else if (point < 0x10000) {
-    out->push_back(static_cast<char>(0xe0 | (point >> 12)));
-    out->push_back(static_cast<char>(0x80 | ((point >> 6) & 0x3f)));
-    out->push_back(static_cast<char>(0x80 | (point & 0x3f)));
+void AppendUtf8(unsigned code_point, std::string* out) {
+  if (code_point < 0x80) {
+    out->push_back(static_cast<char>(code_point));
+  } else if (code_point < 0x800) {
+    out->push_back(static_cast<char>(0xc0 | (code_point >> 6)));
+    out->push_back(static_cast<char>(0x80 | (code_point & 0x3f)));
+  } else if (code_point < 0x10000) {
+    out->push_back(static_cast<char>(0xe0 | (code_point >> 12)));
+    out->push_back(static_cast<char>(0x80 | ((code_point >> 6) & 0x3f)));
+    out->push_back(static_cast<char>(0x80 | (code_point & 0x3f)));
   } else {
-    out->push_back(static_cast<char>(0xf0 | (point >> 18)));
-    out->push_back(static_cast<char>(0x80 | ((point >> 12) & 0x3f)));
-    out->push_back(static_cast<char>(0x80 | ((point >> 6) & 0x3f)));
-    out->push_back(static_cast<char>(0x80 | (point & 0x3f)));
+    out->push_back(static_cast<char>(0xf0 | (code_point >> 18)));
+    out->push_back(static_cast<char>(0x80 | ((code_point >> 12) & 0x3f)));
+    out->push_back(static_cast<char>(0x80 | ((code_point >> 6) & 0x3f)));
+    out->push_back(static_cast<char>(0x80 | (code_point & 0x3f)));
   }
 }
 
@@ -75,9 +75,9 @@ Status JsonScanner::Error(std::string_view message) const {
   return InvalidArgument(fmt::format("{} at byte {}", message, offset()));
 }
 
-Status JsonScanner::Take(char c, std::string_view what) {
+Status JsonScanner::Take(char c, std::string_view expected_token) {
   if (TryTake(c)) return OkStatus();
-  return Error(fmt::format("expected {}", what));
+  return Error(fmt::format("expected {}", expected_token));
 }
 
 Status JsonScanner::TakeString(std::string_view* raw) {
@@ -87,10 +87,10 @@ Status JsonScanner::TakeString(std::string_view* raw) {
     while (end_ - position_ >= 8) {
       uint64_t word = 0;
       std::memcpy(&word, position_, sizeof(word));
-      if (!AllPlain(word)) break;
+      if (!HasNoSpecialBytes(word)) break;
       position_ += 8;
     }
-    // Finish bytewise. At most eight plain bytes precede whatever ended the loop above.
+    // Finish bytewise. A special byte or the end of the text is at most eight bytes away.
     while (position_ != end_ && *position_ != '"' && *position_ != '\\' &&
            static_cast<unsigned char>(*position_) >= 0x20) {
       ++position_;
@@ -129,7 +129,7 @@ Status JsonScanner::TakeHex4(unsigned* value) {
   for (int i = 0; i < 4; ++i) {
     if (HexDigit(position_[i]) < 0) return Error("\\u needs four hexadecimal digits");
   }
-  *value = Hex4(position_);
+  *value = ParseHex4(position_);
   position_ += 4;
   return OkStatus();
 }
@@ -278,10 +278,10 @@ std::string JsonPathTo(std::string_view text, size_t offset) {
     }
   }
   // Truncate long paths. This length is enough to locate the error.
-  constexpr size_t kShownMax = 64;
+  constexpr size_t kPathBytesMax = 64;
   std::string path;
   for (const Level& level : levels) {
-    if (path.size() > kShownMax) return path + "...";
+    if (path.size() > kPathBytesMax) return path + "...";
     if (level.is_array) {
       path += fmt::format("[{}]", level.index);
     } else if (level.key.data() != nullptr) {
@@ -307,13 +307,14 @@ std::string UnescapeJsonString(std::string_view raw) {
       text.push_back(escape_index == std::string_view::npos ? c : kValues[escape_index]);
       continue;
     }
-    unsigned point = Hex4(raw.data() + i + 1);
+    unsigned code_point = ParseHex4(raw.data() + i + 1);
     i += 4;
-    if (IsHighSurrogate(point)) {
-      point = 0x10000 + ((point - 0xd800) << 10) + (Hex4(raw.data() + i + 3) - 0xdc00);
+    if (IsHighSurrogate(code_point)) {
+      code_point =
+          0x10000 + ((code_point - 0xd800) << 10) + (ParseHex4(raw.data() + i + 3) - 0xdc00);
       i += 6;
     }
-    AppendUtf8(point, &text);
+    AppendUtf8(code_point, &text);
   }
   return text;
 }

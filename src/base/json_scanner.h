@@ -40,8 +40,8 @@ class JsonScanner {
     ++position_;
     return true;
   }
-  // Consumes `c`, or fails with INVALID_ARGUMENT "expected <what>".
-  Status Take(char c, std::string_view what);
+  // Consumes `c`, or fails with INVALID_ARGUMENT "expected <expected_token>".
+  Status Take(char c, std::string_view expected_token);
   // Consumes a string literal and sets `*raw` to its contents, without quotes and still escaped.
   Status TakeString(std::string_view* raw);
   // Skips one value of any type. `depth` is the number of enclosing containers.

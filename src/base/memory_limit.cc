@@ -14,8 +14,8 @@
 namespace vectron {
 namespace {
 
-// The headroom is a fifth of the limit. Small limits need a larger fraction, because some buffers
-// do not shrink with the limit.
+// The headroom is a fifth of the limit. Small limits get 128 MiB, but at most a third of the limit,
+// because some buffers do not shrink with the limit.
 uint64_t HeadroomOf(uint64_t limit_bytes) {
   return std::clamp(uint64_t{128} << 20, limit_bytes / 5, limit_bytes / 3);
 }

@@ -14,16 +14,17 @@ uint64_t AnonymousMemoryBytes();
 // Returns the allocator's free pages to the system. Takes up to milliseconds.
 void ReleaseFreeHeap();
 
-// The values are sent to peers.
+// How close a process is to its memory limit. The numeric values are sent to peers and must not
+// change.
 enum class MemoryPressure : uint8_t {
   kNormal = 0,
   kFull = 1,      // writes that add data are rejected
   kCritical = 2,  // replicas that lag also stop catching up
 };
 
-// The memory limit of a process, and how close the process is to it (ADR 53). Usage is measured,
-// not accounted, so no allocation is missed. Data may fill the limit except for a headroom that is
-// kept for requests, compaction and restarts. Thread-safe.
+// The memory limit of a process, and how close the process is to it (ADR 53). Usage is read from
+// the kernel instead of being tracked per allocation, so no allocation is missed. Data may fill the
+// limit except for a headroom that is kept for requests, compaction and restarts. Thread-safe.
 class MemoryLimit {
  public:
   // `measure` returns the bytes in use.
@@ -31,8 +32,9 @@ class MemoryLimit {
                        std::function<uint64_t()> measure = AnonymousMemoryBytes);
 
   uint64_t limit_bytes() const { return limit_bytes_; }
-  // The usage at which the pressure becomes kFull. It becomes kCritical halfway between this value
-  // and the limit. It returns to kNormal 1/64 of the limit lower, so that it does not flap.
+  // The usage at which the pressure becomes kFull. The pressure becomes kCritical halfway between
+  // this value and the limit. To avoid flapping, it returns to kNormal only when the usage is 1/64
+  // of the limit below this value.
   uint64_t full_bytes() const { return full_bytes_; }
   // Each of these measures the usage, which takes one system call.
   uint64_t UsedBytes() const { return measure_(); }
@@ -41,8 +43,8 @@ class MemoryLimit {
   // Lowers the size of a cache or queue to at most 1/`divisor` of the limit.
   void Cap(size_t* bytes, uint64_t divisor) const;
 
-  // The bytes that one write may add: 0 if the process is full, otherwise the distance to critical
-  // pressure. Memory that a restart would need counts as used.
+  // The bytes that one write may add: 0 at kFull pressure or above, otherwise the bytes left until
+  // kCritical. Memory that a restart would need counts as used.
   uint64_t GrowthBytesLeft() const;
   // Returns MEMORY_FULL unless `bytes` is less than GrowthBytesLeft.
   Status CheckGrowth(uint64_t bytes) const;

@@ -22,8 +22,8 @@ inline Status Recovering(std::string_view message) {
 // deadline.
 //
 // Only time between failed attempts counts. An attempt in flight is never interrupted, and a
-// replica that is starting or Recovering() resets the window, so slow requests are limited by their
-// deadline alone. Not thread-safe.
+// STARTING or Recovering() error from a replica resets the window, so slow requests are limited by
+// their deadline alone. Not thread-safe.
 class RetryWindow {
  public:
   // Long enough for failure detection, several elections and a leader transfer.
@@ -32,7 +32,7 @@ class RetryWindow {
   void RecordFailure(const Status& failure, TimePoint now) {
     const TimePoint previous = std::exchange(last_failure_, now).value_or(now);
     used_ += std::min<Duration>(now - previous, kAttemptCostMax);
-    if (ShowsProgress(failure)) used_ = Duration::zero();
+    if (IsStartingOrRecovering(failure)) used_ = Duration::zero();
   }
 
   bool IsExhausted() const { return used_ >= kLength; }
@@ -41,7 +41,7 @@ class RetryWindow {
   // One slow attempt, or a pause of this process, must not use up the window.
   static constexpr std::chrono::seconds kAttemptCostMax{3};
 
-  static bool ShowsProgress(const Status& failure) {
+  static bool IsStartingOrRecovering(const Status& failure) {
     for (const auto& [key, value] : DetailsOf(failure)) {
       if (key == kRecoveringDetail) return true;
     }

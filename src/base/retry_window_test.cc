@@ -27,7 +27,7 @@ TEST(RetryWindowTest, StaysOpenWhileAnyReplicaRecovers) {
   }
 }
 
-TEST(RetryWindowTest, SurvivesOneSlowAttempt) {
+TEST(RetryWindowTest, IsNotExhaustedByOneSlowAttempt) {
   RetryWindow window;
   window.RecordFailure(kNoLeader, TimePoint(seconds(0)));
   window.RecordFailure(kNoLeader, TimePoint(seconds(40)));

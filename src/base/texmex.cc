@@ -29,12 +29,12 @@ struct Shape {
   uint32_t width = 0;
 };
 
-Status FileError(const std::string& path, std::string_view what, int error) {
-  const std::string message = fmt::format("{}: {}: {}", path, what, std::strerror(error));
+Status FileError(const std::string& path, std::string_view problem, int error) {
+  const std::string message = fmt::format("{}: {}: {}", path, problem, std::strerror(error));
   return error == ENOENT ? absl::NotFoundError(message) : InvalidArgument(message);
 }
 
-int32_t HeaderAt(const MappedFile& file, size_t offset) {
+int32_t DimensionAt(const MappedFile& file, size_t offset) {
   int32_t header;
   std::memcpy(&header, file.data() + offset, sizeof(header));
   return header;
@@ -46,7 +46,7 @@ StatusOr<Shape> CheckRecords(const MappedFile& file, const std::string& path,
   if (file.size() < kDimensionBytes) {
     return InvalidArgument(fmt::format("{}: no record in {} bytes", path, file.size()));
   }
-  const int32_t width = HeaderAt(file, 0);
+  const int32_t width = DimensionAt(file, 0);
   if (width < 1 || width > kWidthMax) {
     return InvalidArgument(
         fmt::format("{}: record 0 has invalid dimension {}; is this a TEXMEX file?", path, width));
@@ -57,7 +57,7 @@ StatusOr<Shape> CheckRecords(const MappedFile& file, const std::string& path,
       return InvalidArgument(fmt::format("{}: record {} is truncated: {} of {} bytes", path, row,
                                          file.size() - offset, record_bytes));
     }
-    if (const int32_t header = HeaderAt(file, offset); header != width) {
+    if (const int32_t header = DimensionAt(file, offset); header != width) {
       return InvalidArgument(
           fmt::format("{}: record {} has {} components, expected {}", path, row, header, width));
     }

@@ -10,20 +10,20 @@ namespace vectron::testing {
 // `bytes`.
 class ScopedFileSizeLimit {
  public:
-  explicit ScopedFileSizeLimit(rlim_t bytes) : handler_(std::signal(SIGXFSZ, SIG_IGN)) {
+  explicit ScopedFileSizeLimit(rlim_t bytes) : previous_handler_(std::signal(SIGXFSZ, SIG_IGN)) {
     getrlimit(RLIMIT_FSIZE, &previous_limit_);
     const rlimit small{bytes, previous_limit_.rlim_max};
     setrlimit(RLIMIT_FSIZE, &small);
   }
   ~ScopedFileSizeLimit() {
     setrlimit(RLIMIT_FSIZE, &previous_limit_);
-    std::signal(SIGXFSZ, handler_);
+    std::signal(SIGXFSZ, previous_handler_);
   }
   ScopedFileSizeLimit(const ScopedFileSizeLimit&) = delete;
   ScopedFileSizeLimit& operator=(const ScopedFileSizeLimit&) = delete;
 
  private:
-  void (*const handler_)(int);
+  void (*const previous_handler_)(int);
   rlimit previous_limit_{};
 };
 

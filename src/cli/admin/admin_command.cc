@@ -172,7 +172,7 @@ ClusterOperation RemovePlacement(const Arguments& arguments) {
   return operation;
 }
 
-ClusterOperation Replication(const Arguments& arguments) {
+ClusterOperation SetReplication(const Arguments& arguments) {
   ClusterOperation operation;
   v1::SetReplicationFactor* change = operation.request.mutable_set_replication_factor();
   change->set_collection(arguments.collection);
@@ -250,7 +250,8 @@ CLI::Validator IsId() {
       "");
 }
 
-void Require(CLI::App* command, const std::string& flag, uint64_t* value, const std::string& help) {
+void AddRequiredIdOption(CLI::App* command, const std::string& flag, uint64_t* value,
+                         const std::string& help) {
   command->add_option(flag, *value, help)->type_name("N")->required()->check(IsId());
 }
 
@@ -336,22 +337,27 @@ void AddOperationCommands(Commands* commands) {
   {
     const auto [command, arguments] =
         commands->AddLongRunning("move", "Move a shard replica to another worker", Move);
-    Require(command, "--shard", &arguments->shard, "shard id, as listed by 'vectron admin shards'");
-    Require(command, "--from", &arguments->from, "id of the node that currently hosts the replica");
-    Require(command, "--to", &arguments->to, "id of the node to move the replica to");
+    AddRequiredIdOption(command, "--shard", &arguments->shard,
+                        "shard id, as listed by 'vectron admin shards'");
+    AddRequiredIdOption(command, "--from", &arguments->from,
+                        "id of the node that currently hosts the replica");
+    AddRequiredIdOption(command, "--to", &arguments->to, "id of the node to move the replica to");
   }
   {
     const auto [command, arguments] = commands->AddImmediate(
         "transfer-leader", "Transfer leadership of a shard to another replica", TransferLeader);
-    Require(command, "--shard", &arguments->shard, "shard id, as listed by 'vectron admin shards'");
-    Require(command, "--to", &arguments->to, "id of the node that should become the leader");
+    AddRequiredIdOption(command, "--shard", &arguments->shard,
+                        "shard id, as listed by 'vectron admin shards'");
+    AddRequiredIdOption(command, "--to", &arguments->to,
+                        "id of the node that should become the leader");
   }
   {
     const auto [command, arguments] = commands->AddLongRunning(
         "recover-shard",
         "Recover a shard that permanently lost its quorum from a surviving replica (may lose data)",
         RecoverShard);
-    Require(command, "--shard", &arguments->shard, "shard id, as listed by 'vectron admin shards'");
+    AddRequiredIdOption(command, "--shard", &arguments->shard,
+                        "shard id, as listed by 'vectron admin shards'");
     command->add_flag(
         "--accept-data-loss", arguments->accept_data_loss,
         "perform the recovery; without this flag, the command only reports what could be lost");
@@ -379,10 +385,11 @@ void AddOperationCommands(Commands* commands) {
                        &Commands::AddLongRunning, RemovePlacement},
        }) {
     const auto [command, arguments] = (commands->*entry.add)(entry.name, entry.help, entry.make);
-    Require(command, "--node", &arguments->node, "node id, as listed by 'vectron admin status'");
+    AddRequiredIdOption(command, "--node", &arguments->node,
+                        "node id, as listed by 'vectron admin status'");
   }
   const auto [command, arguments] = commands->AddLongRunning(
-      "replication", "Change the replication factor of a collection", Replication);
+      "replication", "Change the replication factor of a collection", SetReplication);
   command->add_option("--collection", arguments->collection, "collection name")->required();
   command->add_option("--factor", arguments->factor, "number of replicas per shard")
       ->required()
