@@ -4,10 +4,10 @@ add_test(NAME style_format COMMAND "${CMAKE_SOURCE_DIR}/scripts/check-format")
 set_tests_properties(style_format PROPERTIES SKIP_RETURN_CODE 77)
 add_test(NAME style_clang COMMAND "${CMAKE_SOURCE_DIR}/scripts/lint-clang")
 set_tests_properties(style_layers style_format style_clang PROPERTIES LABELS style TIMEOUT 7200)
-# It runs its own jobs in parallel.
+# lint-clang runs parallel jobs, so reserve two processors for it.
 set_tests_properties(style_clang PROPERTIES PROCESSORS 2)
 
-# Everything below the gateway, in one process.
+# Tests placement, workers and consensus together in one process, without the gateway.
 vectron_test(roles_test
   SOURCES integration/roles_test.cc
   DEPS vectron_placement vectron_worker vectron_storage_testing

@@ -206,7 +206,7 @@ Duration ClusterLink::CheckReplicas() {
     SendHeartbeat(std::move(summary));
   }
   if (RegistrationStatus().ok() && Generation().number != acked_generation_) Register();
-  const ShardLifecycle::Counts counts = environment_.lifecycle->Count();
+  const ShardLifecycle::Counts counts = environment_.lifecycle->CountByState();
   const bool is_idle = all_have_leader && !has_changes && counts.opening == 0 &&
                        counts.destroying == 0 && environment_.reconciler->IsIdle();
   const auto idle_poll =

@@ -27,7 +27,7 @@ TEST_F(ShardLifecycleTest, CorruptShardStopsServingWithoutAffectingOthers) {
     point.payload = "{\"text\":\"" + std::string(10'000, 'x') + "\"}";
     ASSERT_TRUE(Upsert(shard, {point}).ok());
   }
-  worker_->Stop(In(seconds(5)));
+  worker_->Stop(DeadlineIn(seconds(5)));
   Crash();
   std::string corrupted;
   for (const auto& file : std::filesystem::recursive_directory_iterator(ReplicaDirOf(16))) {

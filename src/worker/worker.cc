@@ -31,7 +31,7 @@ constexpr std::chrono::seconds kMaintenancePeriod{1};
 // Maintaining even an idle shard has a cost, so the interval grows with the number of shards.
 constexpr std::chrono::milliseconds kMaintenancePeriodPerShard{10};
 
-int CountOrCores(int count) { return count > 0 ? count : UsableCores(); }
+int ThreadCountOrDefault(int count) { return count > 0 ? count : UsableCores(); }
 
 class WorkerImpl final : public Worker {
  public:
@@ -40,7 +40,7 @@ class WorkerImpl final : public Worker {
     Shutdown(environment_.clock->Now(), ShardLifecycle::StopMode::kNoFlush);
   }
 
-  Status Begin();
+  Status Initialize();
 
   Status MembershipStatus() const override;
   std::vector<cluster::ReplicaReport> Replicas() const override { return link_->Replicas(); }
@@ -156,8 +156,9 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                    .priority = ThreadPriority::kBackground}),
       foreground_({.name = "columns", .thread_count = 1, .queue_count_max = 1 << 16}),
       metrics_(environment.metrics),
-      executor_({"search", CountOrCores(options.search_concurrency), options.search_queue_max}),
-      index_threads_(&table_, CountOrCores(options.index_thread_count)),
+      executor_(
+          {"search", ThreadCountOrDefault(options.search_concurrency), options.search_queue_max}),
+      index_threads_(&table_, ThreadCountOrDefault(options.index_thread_count)),
       timers_("worker", *environment.clock),
       reconciler_(std::make_shared<MembershipReconciler>(MembershipReconciler::Options{},
                                                          environment.clock, environment.host)) {
@@ -201,7 +202,7 @@ WorkerImpl::WorkerImpl(const WorkerOptions& options, const WorkerEnvironment& en
                                  resources_, tracker_});
 }
 
-Status WorkerImpl::Begin() {
+Status WorkerImpl::Initialize() {
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   VECTRON_RETURN_IF_ERROR(lifecycle_->Scan());
   VECTRON_RETURN_IF_ERROR(transfers_->Start());
@@ -230,9 +231,11 @@ Status WorkerImpl::ReadyOrBlocked() const {
   VECTRON_RETURN_IF_ERROR(MembershipStatus());
   VECTRON_RETURN_IF_ERROR(lifecycle_->ReadyOrBlocked());
   for (const HostedShardPtr& hosted : table_.All()) {
-    // Skip replicated shards: either other replicas serve them, or this node alone is no quorum.
+    // Do not wait for replicated shards. Electing their leader needs a quorum, which depends on
+    // other nodes.
     if (hosted->info.replicas.size() > 1) continue;
-    // A group that has stopped is soon removed from the table, and then ignored.
+    // Report every error as UNAVAILABLE so that the caller keeps waiting. A shard whose group has
+    // stopped is soon removed from the table and no longer checked here.
     const Status serving_status = CheckServing(*hosted);
     if (!serving_status.ok())
       return MakeError(Reason::kUnavailable, std::string(serving_status.message()));
@@ -260,7 +263,8 @@ bool WorkerImpl::IsFull() const {
 }
 
 void WorkerImpl::ScheduleMaintenance() {
-  // The timers are stopped before anything that maintenance uses.
+  // Capturing `this` is safe because the timer queue stops before the members it uses are
+  // destroyed.
   timers_.RunAfter(kMaintenancePeriod, [this] {
     RunMaintenance();
     ScheduleMaintenance();
@@ -308,7 +312,8 @@ void WorkerImpl::Shutdown(Deadline deadline, ShardLifecycle::StopMode mode) {
   index_threads_.Stop();
   lifecycle_->Stop(mode);  // stopping the groups completes pending proposals and reads
   executor_.Stop();        // runs the queued searches
-  // All requests have been completed. Wait for their callbacks to release the tickets.
+  // All requests have been completed. Wait for their callbacks to release their RequestTracker
+  // tickets.
   tracker_->CloseAndWait(*environment_.clock, environment_.clock->Now() + kMaintenancePeriod);
 }
 
@@ -320,7 +325,7 @@ StatusOr<std::unique_ptr<Worker>> Worker::Start(const WorkerOptions& options,
   VECTRON_CHECK(environment.clock != nullptr && environment.host != nullptr &&
                 environment.placement != nullptr && environment.metrics != nullptr);
   auto worker = std::make_unique<WorkerImpl>(options, environment);
-  VECTRON_RETURN_IF_ERROR(Annotate(worker->Begin(), "worker"));
+  VECTRON_RETURN_IF_ERROR(Annotate(worker->Initialize(), "worker"));
   return worker;
 }
 

@@ -27,14 +27,14 @@ struct WorkerOptions {
   NodeId node;
   StoreId store;
   std::string cluster_id;
-  // Reported to placement at every startup.
+  // The next four fields are reported to placement at every startup.
   cluster::NodeAddresses addresses;
   cluster::Roles roles;
   cluster::Labels labels;
   VersionRange versions = kSupportedVersions;
 
   // Holds one subdirectory per replica. Created if missing. The temporary files of backups and
-  // restores go to a sibling with the suffix "-transfers".
+  // restores go to a sibling directory with the suffix "-transfers".
   std::string dir;
 
   Limits limits;
@@ -49,7 +49,8 @@ struct WorkerOptions {
   int lifecycle_thread_count = 2;
 
   // Maximum time a search should spend scanning a shard's unindexed vectors. Writes are delayed
-  // from half of this limit and rejected with OVERLOADED beyond it.
+  // once the estimated scan time reaches half of this limit, and rejected with OVERLOADED above the
+  // limit.
   std::chrono::microseconds unindexed_scan_max{5000};
   std::chrono::milliseconds write_delay_max{250};
   size_t delayed_write_count_max = 1024;
@@ -58,7 +59,7 @@ struct WorkerOptions {
   // Free space that writes must leave on the file system (base/disk_space.h).
   uint64_t disk_reserve_bytes = 512ull << 20;
 
-  // The longest that deleted data waits until its replica is due for compaction.
+  // Maximum time between deleting data and scheduling a compaction of its replica.
   std::chrono::seconds compaction_delay_max{300};
 
   // Background verification of the shards' files. See Scrubber.
@@ -83,10 +84,11 @@ struct WorkerEnvironment {
   cluster::PlacementApi* placement = nullptr;
   MetricsRegistry* metrics = nullptr;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.
-  // Hooks for the rest of the process, which follows the same map. They may be null and must not
-  // block. on_map is called after the worker has applied each new map.
+  // Hooks for the other components of the process, which share the worker's cluster map. They may
+  // be null and must not block. `on_map` is called after the worker has applied each new map.
   std::function<void(const cluster::ClusterMapPtr&)> on_map;
-  // Returns the tombstones that the process has handled itself, for its placement replicas.
+  // Returns the tombstones of the placement replicas that this process has destroyed. The worker
+  // does not manage those replicas, but reports them in its heartbeats.
   std::function<std::vector<cluster::Tombstone>()> destroyed;
   // `generation` returns the data directory's generation, which is reported to placement whenever
   // it increases. `on_generation` is called once placement has recorded it. Both may be null and

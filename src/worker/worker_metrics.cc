@@ -65,8 +65,8 @@ prometheus::Counter& WorkerMetrics::CounterOf(Operation operation, Reason reason
   return counter;
 }
 
-void WorkerMetrics::Set(const char* name, const char* help, double value) {
-  prometheus::BuildGauge().Name(name).Help(help).Register(*registry_).Add({}).Set(value);
+void WorkerMetrics::SetGauge(const char* name, const char* help, double value) {
+  prometheus::BuildGauge().Name(name).Help(help).Register(*registry_).Add({}).SetGauge(value);
 }
 
 void WorkerMetrics::SetCounter(const char* name, const char* help, double value) {
@@ -75,21 +75,22 @@ void WorkerMetrics::SetCounter(const char* name, const char* help, double value)
 }
 
 void WorkerMetrics::Update(const Sources& sources) {
-  Set("vectron_worker_searches_running", "Searches currently running",
-      static_cast<double>(sources.searches.running_count()));
-  Set("vectron_worker_searches_queued", "Searches waiting in the queue",
-      static_cast<double>(sources.searches.queue_length()));
-  Set("vectron_worker_writes_delayed", "Writes currently delayed by indexing backpressure",
-      static_cast<double>(sources.admission.delayed_count()));
-  Set("vectron_disk_free_bytes", "Free space on the file system that holds the shards, in bytes",
-      static_cast<double>(sources.admission.disk_free_bytes()));
-  const ShardLifecycle::Counts counts = sources.lifecycle.Count();
-  Set("vectron_worker_shards_opening", "Shard replicas that are being opened",
-      static_cast<double>(counts.opening));
-  Set("vectron_worker_shards_failed", "Shard replicas that cannot serve",
-      static_cast<double>(counts.failed));
-  Set("vectron_worker_shards_destroying", "Shard replicas that are being destroyed",
-      static_cast<double>(counts.destroying));
+  SetGauge("vectron_worker_searches_running", "Searches currently running",
+           static_cast<double>(sources.searches.running_count()));
+  SetGauge("vectron_worker_searches_queued", "Searches waiting in the queue",
+           static_cast<double>(sources.searches.queue_length()));
+  SetGauge("vectron_worker_writes_delayed", "Writes currently delayed by indexing backpressure",
+           static_cast<double>(sources.admission.delayed_count()));
+  SetGauge("vectron_disk_free_bytes",
+           "Free space on the file system that holds the shards, in bytes",
+           static_cast<double>(sources.admission.disk_free_bytes()));
+  const ShardLifecycle::Counts counts = sources.lifecycle.CountByState();
+  SetGauge("vectron_worker_shards_opening", "Shard replicas that are being opened",
+           static_cast<double>(counts.opening));
+  SetGauge("vectron_worker_shards_failed", "Shard replicas that cannot serve",
+           static_cast<double>(counts.failed));
+  SetGauge("vectron_worker_shards_destroying", "Shard replicas that are being destroyed",
+           static_cast<double>(counts.destroying));
   UpdateShards(sources);
   UpdateScrub(sources.scrubber);
   UpdateStorage(sources.resources);
@@ -97,7 +98,7 @@ void WorkerMetrics::Update(const Sources& sources) {
 
 void WorkerMetrics::UpdateShards(const Sources& sources) {
   double serving = 0, indexing_payloads = 0, leading = 0, apply_lag = 0, log_entries = 0;
-  double points = 0, linked = 0, pending = 0, index_bytes = 0;
+  double points = 0, indexed = 0, unindexed = 0, index_bytes = 0;
   double disk = 0, blob = 0, garbage = 0, memtable = 0, compaction = 0;
   for (const HostedShardPtr& hosted : sources.table.All()) {
     ++serving;
@@ -110,8 +111,8 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
     }
     const ShardStats stats = hosted->shard->Stats();
     points += static_cast<double>(stats.point_count);
-    linked += static_cast<double>(stats.indexed_vector_count);
-    pending += static_cast<double>(stats.unindexed_vector_count);
+    indexed += static_cast<double>(stats.indexed_vector_count);
+    unindexed += static_cast<double>(stats.unindexed_vector_count);
     index_bytes += static_cast<double>(stats.index_bytes);
     const storage::DatabaseStats store = hosted->shard->StoreStats();
     disk += static_cast<double>(store.disk_bytes);
@@ -120,24 +121,26 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
     memtable += static_cast<double>(store.memtable_bytes);
     compaction += static_cast<double>(store.pending_compaction_bytes);
   }
-  Set("vectron_worker_shards_serving", "Shard replicas that are serving", serving);
-  Set("vectron_worker_shards_indexing_payloads",
-      "Shard replicas whose payload indexes are being built", indexing_payloads);
-  Set("vectron_worker_shards_leading", "Shard replicas that are the leader of their Raft group",
-      leading);
-  Set("vectron_shard_apply_lag_entries", "Raft log entries committed but not yet applied",
-      apply_lag);
-  Set("vectron_shard_log_entries", "Raft log entries retained for all shards", log_entries);
-  Set("vectron_points", "Points stored on this worker", points);
-  Set("vectron_indexed_vectors", "Vectors linked into the HNSW graphs", linked);
-  Set("vectron_unindexed_vectors", "Unindexed vectors, which searches scan exhaustively", pending);
-  Set("vectron_index_bytes", "Memory used by vector indexes, in bytes", index_bytes);
-  Set("vectron_store_disk_bytes", "Size of the shards' RocksDB files, in bytes", disk);
-  Set("vectron_store_blob_bytes", "Size of the shards' RocksDB blob files, in bytes", blob);
-  Set("vectron_store_blob_garbage_bytes", "Obsolete data in RocksDB blob files, in bytes", garbage);
-  Set("vectron_store_memtable_bytes", "Memory used by RocksDB memtables, in bytes", memtable);
-  Set("vectron_store_compaction_pending_bytes",
-      "Estimated bytes that pending RocksDB compactions must rewrite", compaction);
+  SetGauge("vectron_worker_shards_serving", "Shard replicas that are serving", serving);
+  SetGauge("vectron_worker_shards_indexing_payloads",
+           "Shard replicas whose payload indexes are being built", indexing_payloads);
+  SetGauge("vectron_worker_shards_leading",
+           "Shard replicas that are the leader of their Raft group", leading);
+  SetGauge("vectron_shard_apply_lag_entries", "Raft log entries committed but not yet applied",
+           apply_lag);
+  SetGauge("vectron_shard_log_entries", "Raft log entries retained for all shards", log_entries);
+  SetGauge("vectron_points", "Points stored on this worker", points);
+  SetGauge("vectron_indexed_vectors", "Vectors linked into the HNSW graphs", indexed);
+  SetGauge("vectron_unindexed_vectors", "Unindexed vectors, which searches scan exhaustively",
+           unindexed);
+  SetGauge("vectron_index_bytes", "Memory used by vector indexes, in bytes", index_bytes);
+  SetGauge("vectron_store_disk_bytes", "Size of the shards' RocksDB files, in bytes", disk);
+  SetGauge("vectron_store_blob_bytes", "Size of the shards' RocksDB blob files, in bytes", blob);
+  SetGauge("vectron_store_blob_garbage_bytes", "Obsolete data in RocksDB blob files, in bytes",
+           garbage);
+  SetGauge("vectron_store_memtable_bytes", "Memory used by RocksDB memtables, in bytes", memtable);
+  SetGauge("vectron_store_compaction_pending_bytes",
+           "Estimated bytes that pending RocksDB compactions must rewrite", compaction);
 }
 
 void WorkerMetrics::UpdateScrub(const Scrubber& scrubber) {
@@ -148,9 +151,9 @@ void WorkerMetrics::UpdateScrub(const Scrubber& scrubber) {
              static_cast<double>(stats.pass_count));
   SetCounter("vectron_scrub_failures_total", "Corrupt or unreadable files found by the scrubber",
              static_cast<double>(stats.failure_count));
-  Set("vectron_scrub_oldest_pass_age_seconds",
-      "Seconds since the least recently scrubbed shard was scrubbed; 0 before the first pass",
-      static_cast<double>(stats.oldest_pass_age.count()));
+  SetGauge("vectron_scrub_oldest_pass_age_seconds",
+           "Seconds since the least recently scrubbed shard was scrubbed; 0 before the first pass",
+           static_cast<double>(stats.oldest_pass_age.count()));
 }
 
 void WorkerMetrics::UpdateStorage(const storage::SharedResources& resources) {
@@ -164,10 +167,10 @@ void WorkerMetrics::UpdateStorage(const storage::SharedResources& resources) {
   SetCounter("vectron_store_stall_seconds_total",
              "Seconds that writes were stalled by RocksDB flushes and compactions",
              static_cast<double>(stats.stall_us) / 1e6);
-  Set("vectron_store_block_cache_bytes", "Memory used by the RocksDB block cache, in bytes",
-      static_cast<double>(stats.block_cache_bytes));
-  Set("vectron_store_write_buffer_bytes", "Memory used by all RocksDB write buffers, in bytes",
-      static_cast<double>(stats.write_buffer_bytes));
+  SetGauge("vectron_store_block_cache_bytes", "Memory used by the RocksDB block cache, in bytes",
+           static_cast<double>(stats.block_cache_bytes));
+  SetGauge("vectron_store_write_buffer_bytes", "Memory used by all RocksDB write buffers, in bytes",
+           static_cast<double>(stats.write_buffer_bytes));
 }
 
 }  // namespace vectron::worker

@@ -58,13 +58,13 @@ class WorkerMetrics {
   void UpdateScrub(const Scrubber& scrubber);
   void UpdateStorage(const storage::SharedResources& resources);
   // Sets the gauge `name`, registering it on first use.
-  void Set(const char* name, const char* help, double value);
-  // Like Set, but raises a counter to `value`, a total that is maintained elsewhere.
+  void SetGauge(const char* name, const char* help, double value);
+  // Like SetGauge, but raises a counter to `value`, a total that is maintained elsewhere.
   void SetCounter(const char* name, const char* help, double value);
 
   MetricsRegistry* const registry_;
   prometheus::Family<prometheus::Counter>& requests_;
-  // Populated lazily.
+  // Caches the counters of `requests_` by operation and outcome. Populated lazily.
   std::array<std::array<std::atomic<prometheus::Counter*>, kReasonCount>, kOperationCount>
       counters_{};
   std::array<prometheus::Histogram*, kOperationCount> latencies_{};

@@ -80,8 +80,8 @@ TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
   }
 }
 
-// A backup's map may list a vector that this node's map does not have yet.
-TEST_F(WorkerTest, ExportRequiresTheVectorsOfTheBackup) {
+// The cluster map used by a backup may list a named vector that this node's map does not have yet.
+TEST_F(WorkerTest, ExportFailsIfShardLacksExpectedVector) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
   shard::Description expected{.vectors = Collection("a", {16}).config.vectors};
@@ -102,11 +102,12 @@ TEST_F(WorkerTest, ExportRequiresTheVectorsOfTheBackup) {
 
 TEST_F(WorkerTest, SessionReadAheadOfReplicaWaits) {
   StartWith({Collection("a", {16})});
-  const cluster::ReadOptions ahead{Consistency::kSession, LogIndex(1000), In(milliseconds(50))};
+  const cluster::ReadOptions ahead{Consistency::kSession, LogIndex(1000),
+                                   DeadlineIn(milliseconds(50))};
   EXPECT_EQ(ReasonOf(Count(16, ahead).status()), Reason::kDeadlineExceeded);
 }
 
-TEST_F(WorkerTest, RoutesAreChecked) {
+TEST_F(WorkerTest, MisroutedRequestsAreRejected) {
   cluster::CollectionInfo newer = Collection("b", {18});
   newer.shards[0].epoch.version = 2;
   StartWith({Collection("a", {16, 17}), newer});
@@ -129,16 +130,20 @@ TEST_F(WorkerTest, RoutesAreChecked) {
   // Each id belongs to one shard. Any other shard rejects the whole batch.
   const HashRange first = SplitHashSpace(2)[0];
   std::vector<Point> owned_points;
-  std::vector<Point> others;
+  std::vector<Point> unowned_points;
   for (uint64_t id = 0; id < 40; ++id) {
-    (first.Contains(PointId(id).RingHash()) ? owned_points : others).push_back(MakePoint(id));
+    (first.Contains(PointId(id).RingHash()) ? owned_points : unowned_points)
+        .push_back(MakePoint(id));
   }
   ASSERT_TRUE(Upsert(16, owned_points).ok());
-  EXPECT_EQ(ReasonOf(Upsert(16, {owned_points[0], others[0]}).status()), Reason::kStaleEpoch);
-  EXPECT_EQ(ReasonOf(Write({RouteTo(16), {}, DeletePoints{{others[0].id}}, kNoDeadline}).status()),
+  EXPECT_EQ(ReasonOf(Upsert(16, {owned_points[0], unowned_points[0]}).status()),
             Reason::kStaleEpoch);
+  EXPECT_EQ(
+      ReasonOf(
+          Write({RouteTo(16), {}, DeletePoints{{unowned_points[0].id}}, kNoDeadline}).status()),
+      Reason::kStaleEpoch);
   const auto response = SyncCall<cluster::GetResponse>([&](auto done) {
-    worker_->Get({RouteTo(16), {}, {others[0].id}, {}}, std::move(done));
+    worker_->Get({RouteTo(16), {}, {unowned_points[0].id}, {}}, std::move(done));
   });
   EXPECT_EQ(ReasonOf(response.status()), Reason::kStaleEpoch);
   EXPECT_EQ(*Count(16), owned_points.size());
@@ -152,24 +157,25 @@ TEST_F(WorkerTest, BadRequestsChangeNothing) {
   };
   const float nan = std::numeric_limits<float>::quiet_NaN();
   const float inf = std::numeric_limits<float>::infinity();
-  const auto rejected = [&](WriteOp op) {
+  const auto expect_rejected = [&](WriteOp op) {
     const auto result = Write({RouteTo(16), {}, std::move(op), kNoDeadline});
     EXPECT_FALSE(result.ok());
     EXPECT_EQ(result.status().code(), absl::StatusCode::kInvalidArgument) << result.status();
   };
-  rejected(UpsertPoints{{MakePoint(1), point({1, 2, 3})}});
-  rejected(UpsertPoints{{MakePoint(1), point({1, 2, 3, nan})}});
-  rejected(UpsertPoints{{MakePoint(1), point({1, 2, inf, 3})}});
-  rejected(UpsertPoints{{MakePoint(1), {PointId(uint64_t{2}), {{"other", {1, 2, 3, 4}}}, ""}}});
-  Point broken = MakePoint(1);
-  broken.payload = "{\"a\":";
-  rejected(UpsertPoints{{broken}});
-  rejected(UpsertPoints{});
-  rejected(
+  expect_rejected(UpsertPoints{{MakePoint(1), point({1, 2, 3})}});
+  expect_rejected(UpsertPoints{{MakePoint(1), point({1, 2, 3, nan})}});
+  expect_rejected(UpsertPoints{{MakePoint(1), point({1, 2, inf, 3})}});
+  expect_rejected(
+      UpsertPoints{{MakePoint(1), {PointId(uint64_t{2}), {{"other", {1, 2, 3, 4}}}, ""}}});
+  Point invalid_json = MakePoint(1);
+  invalid_json.payload = "{\"a\":";
+  expect_rejected(UpsertPoints{{invalid_json}});
+  expect_rejected(UpsertPoints{});
+  expect_rejected(
       DeletePoints{std::vector<PointId>(Limits().request_memory_bytes_max / kWritePointBytes + 1)});
-  rejected(DeletePoints{});
-  rejected(OverwritePayload{std::vector<PointId>(100),
-                            "{\"a\":\"" + std::string(1'000'000, 'x') + "\"}"});
+  expect_rejected(DeletePoints{});
+  expect_rejected(OverwritePayload{std::vector<PointId>(100),
+                                   "{\"a\":\"" + std::string(1'000'000, 'x') + "\"}"});
   EXPECT_EQ(*Count(16), 0u);
 
   for (const std::vector<float>& vector :
@@ -179,19 +185,19 @@ TEST_F(WorkerTest, BadRequestsChangeNothing) {
   EXPECT_EQ(Search(16, {1, 2, 3, 4}, 0).status().code(), absl::StatusCode::kInvalidArgument);
   EXPECT_EQ(Search(16, {1, 2, 3, 4}, 1 << 30).status().code(), absl::StatusCode::kOk);
   EXPECT_EQ(ReasonOf(Search({RouteTo(16), {}, {}, {}}).status()), Reason::kInvalidArgument);
-  cluster::SearchRequest many{
+  cluster::SearchRequest batch_search{
       RouteTo(16), {}, std::vector<SearchQuery>(Limits().batch_queries_max + 1), {}};
-  EXPECT_EQ(ReasonOf(Search(many).status()), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(Search(batch_search).status()), Reason::kLimitExceeded);
   std::vector<SearchQuery> queries(2);
   queries[0].vector = {1, 2, 3, 4};
   queries[1].vector = {1, 2};
-  many.queries = queries;
-  EXPECT_NE(Search(many).status().message().find("query 1"), absl::string_view::npos);
+  batch_search.queries = queries;
+  EXPECT_NE(Search(batch_search).status().message().find("query 1"), absl::string_view::npos);
   queries.pop_back();
-  many.queries = queries;
-  many.select.vectors = true;
-  many.select.vector_names = {"nothing"};
-  EXPECT_EQ(ReasonOf(Search(many).status()), Reason::kInvalidArgument);
+  batch_search.queries = queries;
+  batch_search.select.vectors = true;
+  batch_search.select.vector_names = {"nothing"};
+  EXPECT_EQ(ReasonOf(Search(batch_search).status()), Reason::kInvalidArgument);
   // Missing ids are detected when the write is applied.
   const auto missing =
       Write({RouteTo(16), {}, SetPayload{{PointId(uint64_t{5})}, "{}"}, kNoDeadline});
@@ -219,7 +225,7 @@ TEST_F(WorkerTest, RaftGroupErrorsReachCaller) {
 
 TEST_F(WorkerTest, ExpiredRequestsAreNotRun) {
   StartWith({Collection("a", {16})});
-  const cluster::ReadOptions late{Consistency::kLinearizable, LogIndex(0), In(-seconds(1))};
+  const cluster::ReadOptions late{Consistency::kLinearizable, LogIndex(0), DeadlineIn(-seconds(1))};
   EXPECT_EQ(ReasonOf(Count(16, late).status()), Reason::kDeadlineExceeded);
 }
 
@@ -233,7 +239,7 @@ TEST_F(WorkerTest, DataSurvivesACrashAndAStop) {
       ASSERT_TRUE(Upsert(16 + static_cast<uint64_t>(part), {MakePoint(id)}).ok());
       ++counts[part];
     }
-    if (round % 2 == 1) worker_->Stop(In(seconds(5)));
+    if (round % 2 == 1) worker_->Stop(DeadlineIn(seconds(5)));
     Crash();
     StartWorker();
     WaitReady();
@@ -345,25 +351,27 @@ TEST_F(WorkerTest, ReportsEachDirectoryGenerationToPlacement) {
 }
 
 // The process may also run a placement replica, which the worker does not manage.
-TEST_F(WorkerTest, ForwardsMapsAndTombstonesForProcess) {
+TEST_F(WorkerTest, CallsMapHookAndReportsPlacementTombstones) {
   const cluster::Tombstone placement{kPlacementGroup, ReplicaId(4), kNode};
-  std::atomic<uint64_t> seen = 0;
+  std::atomic<uint64_t> seen_version = 0;
   placement_.SetCollections({});
   host_ = std::make_unique<consensus::FakeHost>(kNode, disk_);
-  worker_ = *Worker::Start(options_, {.clock = &SystemClock(),
-                                      .host = host_.get(),
-                                      .placement = &placement_,
-                                      .metrics = &metrics_,
-                                      .on_map = [&](const auto& map) { seen = map->version; },
-                                      .destroyed = [&] { return std::vector{placement}; }});
+  worker_ =
+      *Worker::Start(options_, {.clock = &SystemClock(),
+                                .host = host_.get(),
+                                .placement = &placement_,
+                                .metrics = &metrics_,
+                                .on_map = [&](const auto& map) { seen_version = map->version; },
+                                .destroyed = [&] { return std::vector{placement}; }});
   EXPECT_TRUE(WaitUntil([&] {
     return placement_.last_heartbeat().destroyed == std::vector{placement} &&
-           seen == placement_.map_version();
+           seen_version == placement_.map_version();
   }));
   Crash();  // The callbacks refer to local variables.
 }
 
-// The worst case: a map with tombstones from another cluster.
+// Applying another cluster's map would be destructive here, because it has a tombstone with the ids
+// of the local replica.
 TEST_F(WorkerTest, IgnoresTombstonesFromAnotherCluster) {
   options_.cluster_id = "c1";
   StartWith({Collection("a", {16})});
@@ -422,14 +430,15 @@ TEST_F(WorkerTest, SearchesAreRejectedWhenQueueIsFull) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 10'000; ++id) points.push_back(MakePoint(id));
   ASSERT_TRUE(Upsert(16, points).ok());
-  // Start one slow search, then send others while it runs.
+  // Start one slow search, then send unowned_points while it runs.
   SearchQuery query;
   query.vector = {0, 1, 0, 1};
   query.params.set_exact(true);
-  const cluster::SearchRequest longest{RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
+  const cluster::SearchRequest slow_search{
+      RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
   std::promise<StatusOr<cluster::SearchResponse>> promise;
   auto running = promise.get_future();
-  worker_->Search(longest, [&](StatusOr<cluster::SearchResponse> response) {
+  worker_->Search(slow_search, [&](StatusOr<cluster::SearchResponse> response) {
     promise.set_value(std::move(response));
   });
   Mutex mutex;
@@ -439,8 +448,8 @@ TEST_F(WorkerTest, SearchesAreRejectedWhenQueueIsFull) {
   int sent = 0;
   while (running.wait_for(milliseconds(0)) != std::future_status::ready) {
     ++sent;
-    cluster::SearchRequest one{RouteTo(16), {}, std::vector<SearchQuery>{query}, {}};
-    worker_->Search(one, [&](const StatusOr<cluster::SearchResponse>& response) {
+    cluster::SearchRequest request{RouteTo(16), {}, std::vector<SearchQuery>{query}, {}};
+    worker_->Search(request, [&](const StatusOr<cluster::SearchResponse>& response) {
       MutexLock lock(mutex);
       ++completed;
       rejected += ReasonOf(response.status()) == Reason::kOverloaded ? 1 : 0;
@@ -471,14 +480,14 @@ TEST_F(WorkerTest, CancelledSearchesStop) {
   cluster::SearchRequest request{RouteTo(16), {}, std::vector<SearchQuery>(1000, query), {}};
   std::atomic<int> cancelled_count = 0;
   std::atomic<int> completed_count = 0;
-  const auto count = [&](const StatusOr<cluster::SearchResponse>& response) {
+  const auto on_done = [&](const StatusOr<cluster::SearchResponse>& response) {
     cancelled_count += ReasonOf(response.status()) == Reason::kCancelled ? 1 : 0;
     ++completed_count;
   };
   request.read.cancelled = &first_cancelled;
-  worker_->Search(request, count);
+  worker_->Search(request, on_done);
   request.read.cancelled = &second_cancelled;
-  worker_->Search(request, count);
+  worker_->Search(request, on_done);
   EXPECT_EQ(completed_count, 0);
   second_cancelled = true;
   first_cancelled = true;
@@ -491,7 +500,7 @@ TEST_F(WorkerTest, CancelledSearchesStop) {
             std::string::npos);
 }
 
-TEST_F(WorkerTest, GetIsChargedForMissingIds) {
+TEST_F(WorkerTest, MissingIdsCountTowardReadWorkLimit) {
   options_.limits.read_work_max = 1'000'000;
   StartWith({Collection("c", {16})});
   const auto get = [&](uint64_t count) {
@@ -596,9 +605,9 @@ TEST_F(WorkerTest, VerifyReturnsHashAtMark) {
   ASSERT_TRUE(hash.ok()) << hash.status();
   EXPECT_EQ(hash->point_count, 2u);
   EXPECT_EQ(*verify({RouteTo(10), {}, mark->index}), *hash);
-  // Verify waits for a mark that is not applied yet.
+  // Verify waits until the mark's log index has been applied, so this request times out.
   cluster::VerifyRequest late{
-      RouteTo(10), {.deadline = In(std::chrono::milliseconds(20))}, LogIndex(99)};
+      RouteTo(10), {.deadline = DeadlineIn(std::chrono::milliseconds(20))}, LogIndex(99)};
   EXPECT_EQ(ReasonOf(verify(late).status()), Reason::kDeadlineExceeded);
   EXPECT_EQ(ReasonOf(verify({RouteTo(11), {}, mark->index}).status()), Reason::kShardNotFound);
 }
@@ -606,7 +615,7 @@ TEST_F(WorkerTest, VerifyReturnsHashAtMark) {
 TEST_F(WorkerTest, StopRejectsNewRequestsAndStopsGroups) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
-  worker_->Stop(In(seconds(5)));
+  worker_->Stop(DeadlineIn(seconds(5)));
   EXPECT_EQ(ReasonOf(Upsert(16, {MakePoint(2)}).status()), Reason::kShuttingDown);
   EXPECT_EQ(ReasonOf(Count(16).status()), Reason::kShuttingDown);
   EXPECT_EQ(ReasonOf(worker_->Ready()), Reason::kShuttingDown);

@@ -11,6 +11,7 @@ DIMENSION = 32
 
 
 def ok(server, method, path, body=None):
+    """Sends a request, asserts that the status is 200 and returns the `result` field."""
     status, response = server.http(method, path, body)
     assert status == 200, response
     return response["result"]
@@ -21,7 +22,7 @@ def exists(server, collection):
 
 
 def eventually(condition, timeout_s=60):
-    """Returns the first true result of `condition`."""
+    """Polls `condition` until it returns a truthy value, and returns that value."""
     deadline = time.monotonic() + timeout_s
     while not (result := condition()):
         assert time.monotonic() < deadline, "timed out"
@@ -60,7 +61,7 @@ def fill(server, collection, count=300, **settings):
 
 
 def contents(server, collection):
-    """Everything that a restore must preserve, whatever the number of shards and replicas."""
+    """Returns the state that a restore must preserve for any shard and replica count."""
     path = f"/collections/{collection}"
     info = ok(server, "GET", path)
     query = {"query": [1] * DIMENSION, "params": {"exact": True}}

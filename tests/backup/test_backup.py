@@ -72,8 +72,8 @@ def test_a_restored_collection_survives_restarts_and_a_leader_kill(cluster):
         cluster.wait_healthy()
         check(expected)
         cluster.check_replicas()
-        compared = cluster.nodes[0].client("admin", "verify", "--collection", "durable").stdout
-        assert compared.count("equal") == 9, compared
+        verify_output = cluster.nodes[0].client("admin", "verify", "--collection", "durable").stdout
+        assert verify_output.count("equal") == 9, verify_output
 
     backup(cluster.nodes[0], "restore", "base", "--as=durable", "--replication-factor=3")
     for node in cluster.nodes:
@@ -111,7 +111,7 @@ def test_job_is_atomic_when_a_node_is_killed(cluster, kind, victim):
     def poll():
         return ok(node, "GET", f"/backup-jobs/{job['id']}")
 
-    eventually(lambda: (now := poll())["done_bytes"] > 0 or "finished_at" in now)
+    eventually(lambda: (state := poll())["done_bytes"] > 0 or "finished_at" in state)
     killed.kill9()
     cluster.up()
     if killed is node:
@@ -191,7 +191,7 @@ def test_restore_after_adding_and_removing_vectors(server, shard_count):
     assert state("added") == saved["added-again"]
 
 
-def test_later_backups_reuse_files_and_outlive_earlier_ones(server):
+def test_incremental_backup_reuses_files_and_survives_deleting_the_first(server):
     def stored_bytes():
         return sum(path.stat().st_size for path in (server.data_dir / "backups/files").iterdir())
 
@@ -204,7 +204,8 @@ def test_later_backups_reuse_files_and_outlive_earlier_ones(server):
     upsert(server, "shoes", [1, 2, 2000], seed=2)
     after = contents(server, "shoes")
     second = backup(server, "create", "second")
-    # The index is uploaded again. Of the other files, only the table of vectors is this large.
+    # The index file is uploaded again, so reusing this many bytes means that the RocksDB file with
+    # the vectors was reused.
     assert second["reused_bytes"] > len(before["points"]) * DIMENSION * 4
     assert stored_bytes() == first["total_bytes"] + second["total_bytes"] - second["reused_bytes"]
     assert "already exists" in run_backup(server, "create", "second").stderr
@@ -220,7 +221,7 @@ def test_later_backups_reuse_files_and_outlive_earlier_ones(server):
     assert list((server.data_dir / "backups/files").iterdir()) == []
 
 
-def test_retention_counts_only_its_label(server):
+def test_retention_applies_only_to_backups_with_the_same_label(server):
     fill(server, "shoes", 10)
     backup(server, "create", "manual")
     for name in ("a", "b", "c"):

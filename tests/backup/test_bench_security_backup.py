@@ -6,7 +6,7 @@ import subprocess
 from vectron_tools import ROOT, texmex
 
 
-def test_reports_the_three_ratios(binary, tmp_path):
+def test_script_reports_results_and_targets(binary, tmp_path):
     rows = [[row % 17, row % 13, row / 7] for row in range(300)]
     texmex.write_fvecs(tmp_path / "base.fvecs", rows)
     texmex.write_fvecs(tmp_path / "query.fvecs", rows[:10])

@@ -35,7 +35,7 @@ def test_round_trip_to_a_new_server(make_server, target_flag):
     assert "does not exist" in run_backup(restored, "restore", "first").stderr
 
 
-def test_wrong_credentials_are_reported_but_not_shown(make_server, target_flag):
+def test_wrong_credentials_fail_without_leaking_the_secret(make_server, target_flag):
     env = CREDENTIALS | {"AWS_SECRET_ACCESS_KEY": "wrong-secret"}
     server = make_server(target_flag, env=env).start()
     completed = run_backup(server, "list")

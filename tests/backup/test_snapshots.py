@@ -20,7 +20,7 @@ REQUEST_BYTES_MAX = 1 << 20
 
 @pytest.fixture(scope="module")
 def node(binary, tmp_path_factory):
-    """A server with the collection `shoes` and the `archive` of a snapshot of it."""
+    """A server with the collection `shoes`. `node.archive` is a downloaded snapshot of it."""
     directory = tmp_path_factory.mktemp("snapshots")
     flags = [f"--request-bytes-max={REQUEST_BYTES_MAX}"]
     node = vectron_process.Server(binary, directory / "data", directory / "log", flags)
@@ -162,8 +162,8 @@ def test_malicious_archives_are_rejected(node, server, tmp_path):
         response = upload(server, "hats", files={"snapshot": archive})
         assert response.status_code == 400, (name, response.text)
     assert upload(server, "hats", "?checksum=00", content=node.archive).status_code == 400
-    from_page = {"files": {"snapshot": node.archive}, "headers": {"Origin": "https://a.example"}}
-    assert upload(server, "hats", **from_page).status_code == 415
+    cross_origin = {"files": {"snapshot": node.archive}, "headers": {"Origin": "https://a.example"}}
+    assert upload(server, "hats", **cross_origin).status_code == 415
     assert contents(server, "hats") == hats
     assert backup_names(server) == [] and not (tmp_path / "outside").exists()
     assert upload(server, "hats", content=pack([manifest, *files])).status_code == 200
@@ -191,7 +191,7 @@ def test_download_of_a_corrupt_snapshot_ends_early(server):
         httpx.get(f"{server.http_url}/collections/shoes/snapshots/{name}")
 
 
-def test_requests_that_do_not_wait_are_accepted_without_a_result(server):
+def test_wait_false_returns_202_without_a_result(server):
     def send(method, path, body=None):
         status, response = server.http(method, f"{path}?wait=false", body)
         assert (status, response["status"]) == (202, "accepted")

@@ -99,7 +99,7 @@ class WorkerFixture : public ::testing::Test {
     return false;
   }
 
-  static Deadline In(Duration delay) { return SystemClock().Now() + delay; }
+  static Deadline DeadlineIn(Duration delay) { return SystemClock().Now() + delay; }
   // Returns the directory of the shard's only replica, for collections from Collection().
   std::string ReplicaDirOf(uint64_t shard) const {
     return options_.dir + "/shard-" + std::to_string(shard) + "-r" + std::to_string(shard + 100);
