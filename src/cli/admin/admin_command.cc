@@ -26,8 +26,9 @@
 namespace vectron::cli {
 namespace {
 
-// Per shard. Generous because the whole shard is read.
-constexpr double kVerifyTimeoutSeconds = 3600;
+// The default per-shard timeout of `verify` and `compact`. It is long because both read the whole
+// shard.
+constexpr double kShardScanTimeoutSeconds = 3600;
 
 // The union of all subcommands' arguments; each subcommand uses a subset.
 struct Arguments {
@@ -104,7 +105,7 @@ ClusterOperation TransferLeader(const Arguments& arguments) {
   change->set_shard_id(arguments.shard);
   change->set_to_node_id(arguments.to);
   operation.description =
-      fmt::format("make node {} the leader of shard {}", arguments.to, arguments.shard);
+      fmt::format("make_operation node {} the leader of shard {}", arguments.to, arguments.shard);
   operation.success_message =
       fmt::format("Node {} is now the leader of shard {}.", arguments.to, arguments.shard);
   return operation;
@@ -215,17 +216,19 @@ class Commands {
   }
 
   // Adds a subcommand whose operation is complete when the server responds.
-  std::pair<CLI::App*, Arguments*> AddImmediate(const std::string& name, const std::string& help,
-                                                ClusterOperation (*make)(const Arguments&)) {
-    return Add(name, help, [make](const Arguments& arguments) {
-      return RunOperation(arguments.options, make(arguments), !arguments.no_wait);
+  std::pair<CLI::App*, Arguments*> AddImmediate(
+      const std::string& name, const std::string& help,
+      ClusterOperation (*make_operation)(const Arguments&)) {
+    return Add(name, help, [make_operation](const Arguments& arguments) {
+      return RunOperation(arguments.options, make_operation(arguments), !arguments.no_wait);
     });
   }
 
   // Adds a subcommand whose operation continues in the background after the server responds.
-  std::pair<CLI::App*, Arguments*> AddLongRunning(const std::string& name, const std::string& help,
-                                                  ClusterOperation (*make)(const Arguments&)) {
-    const auto added = AddImmediate(name, help, make);
+  std::pair<CLI::App*, Arguments*> AddLongRunning(
+      const std::string& name, const std::string& help,
+      ClusterOperation (*make_operation)(const Arguments&)) {
+    const auto added = AddImmediate(name, help, make_operation);
     added.first->add_flag(
         "--no-wait", added.second->no_wait,
         "return once the operation is accepted, without waiting for it to finish");
@@ -237,7 +240,8 @@ class Commands {
   int* const exit_code_;
 };
 
-// CLI11's own validators clamp out-of-range numbers and print bounds with hundreds of digits.
+// Validates a positive 64-bit id. CLI11's own validators clamp out-of-range numbers and print
+// bounds with hundreds of digits.
 CLI::Validator IsId() {
   return CLI::Validator(
       [](const std::string& text) -> std::string {
@@ -299,12 +303,14 @@ void AddCreateKey(Commands* commands) {
   CLI::Option* field =
       command
           ->add_option("--tenant-field", key.tenant_field,
-                       "confine the key to points with a value in this payload field")
+                       "restrict the key to points that have a given value in this payload field")
           ->check(is_not_empty);
   CLI::Option* text =
-      command->add_option("--tenant-value", key.tenant_value, "that value, if it is a string")
+      command
+          ->add_option("--tenant-value", key.tenant_value, "value of --tenant-field, if a string")
           ->needs(field);
-  command->add_option("--tenant-integer", key.tenant_integer, "that value, if it is an integer")
+  command
+      ->add_option("--tenant-integer", key.tenant_integer, "value of --tenant-field, if an integer")
       ->needs(field)
       ->excludes(text);
   const std::map<std::string, uint32_t> units = {{"s", 1}, {"m", 60}, {"h", 3600}, {"d", 86'400}};
@@ -368,7 +374,7 @@ void AddOperationCommands(Commands* commands) {
     const char* name;
     const char* help;
     Add add;
-    ClusterOperation (*make)(const Arguments&);
+    ClusterOperation (*make_operation)(const Arguments&);
   };
   for (const NodeCommand& entry : {
            NodeCommand{"drain", "Move all replicas off a node and stop assigning new ones to it",
@@ -384,7 +390,8 @@ void AddOperationCommands(Commands* commands) {
            NodeCommand{"remove-placement", "Remove a node from the placement group",
                        &Commands::AddLongRunning, RemovePlacement},
        }) {
-    const auto [command, arguments] = (commands->*entry.add)(entry.name, entry.help, entry.make);
+    const auto [command, arguments] =
+        (commands->*entry.add)(entry.name, entry.help, entry.make_operation);
     AddRequiredIdOption(command, "--node", &arguments->node,
                         "node id, as listed by 'vectron admin status'");
   }
@@ -420,7 +427,7 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
                      "list only the shards of this collection");
   const auto [verify, verify_options] =
       commands.Add("verify", "Check that all replicas of each shard have identical contents",
-                   RunVerify, kVerifyTimeoutSeconds);
+                   RunVerify, kShardScanTimeoutSeconds);
   verify->add_option("--collection", verify_options->collection,
                      "verify only the shards of this collection");
   verify
@@ -428,10 +435,10 @@ void AddAdminCommand(CLI::App* app, int* exit_code) {
                    "verify only the shard with this id, as listed by 'vectron admin shards'")
       ->type_name("N")
       ->check(IsId());
-  const auto [compact, target] =
+  const auto [compact, compact_options] =
       commands.Add("compact", "Purge a collection's deleted data from the files of all replicas",
-                   RunCompact, kVerifyTimeoutSeconds);
-  compact->add_option("--collection", target->collection, "collection name")->required();
+                   RunCompact, kShardScanTimeoutSeconds);
+  compact->add_option("--collection", compact_options->collection, "collection name")->required();
   AddOperationCommands(&commands);
   AddDecommission(&commands);
   AddKeyCommands(admin, exit_code);

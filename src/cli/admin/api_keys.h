@@ -15,7 +15,7 @@ namespace vectron::cli {
 struct ApiKeyOptions {
   std::string name;
   std::string global = "none";  // An AccessName.
-  // Collections, by the access that the key gets.
+  // Names of the collections to which the key gets read, write and manage access.
   std::vector<std::string> read;
   std::vector<std::string> write;
   std::vector<std::string> manage;
