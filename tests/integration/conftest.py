@@ -24,4 +24,5 @@ def secured_server(binary, tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def manager(secured_server):
+    """A caller that sends the static API key, which has global manage access."""
     return Caller(secured_server, API_KEY)

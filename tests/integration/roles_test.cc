@@ -1,5 +1,6 @@
 // Tests everything below the gateway in one process: placement and a worker on the real Raft host,
-// log, store and index. A crash is simulated by destroying them without a graceful stop.
+// log, store and index. A crash is simulated by destroying these components without stopping them
+// gracefully.
 
 #include <gtest/gtest.h>
 
@@ -137,8 +138,8 @@ class RolesTest : public ::testing::Test {
     }
     return {};
   }
-  StatusOr<WriteResult> Store(const cluster::CollectionInfo& info, uint64_t id,
-                              CatalogStamp stamp = {}) {
+  StatusOr<WriteResult> Upsert(const cluster::CollectionInfo& info, uint64_t id,
+                               CatalogStamp stamp = {}) {
     cluster::WriteRequest request{
         RouteOf(info, PointId(id)), {}, UpsertPoints{{PointOf(id)}}, DeadlineAfter(seconds(20))};
     request.route.catalog = stamp;
@@ -189,7 +190,7 @@ class RolesTest : public ::testing::Test {
     }
     return count;
   }
-  size_t ShardDirectories() const {
+  size_t CountShardDirectories() const {
     size_t count = 0;
     for (const auto& item : std::filesystem::directory_iterator(temp_.Join("shards"))) {
       count += item.is_directory() ? 1 : 0;
@@ -197,12 +198,12 @@ class RolesTest : public ::testing::Test {
     return count;
   }
   // The worker removes the shards of a dropped collection after the drop has been acknowledged.
-  void WaitForShardDirectories(size_t count) const {
+  void WaitForShardDirectoryCount(size_t count) const {
     const Deadline deadline = DeadlineAfter(seconds(20));
-    while (ShardDirectories() != count && SystemClock().Now() < deadline) {
+    while (CountShardDirectories() != count && SystemClock().Now() < deadline) {
       SleepUntil(DeadlineAfter(milliseconds(5)));
     }
-    ASSERT_EQ(ShardDirectories(), count);
+    ASSERT_EQ(CountShardDirectories(), count);
   }
 
   testing::TempDir temp_;
@@ -216,7 +217,7 @@ TEST_F(RolesTest, CreateWriteSearchRestartDrop) {
   const auto info = Create(Config("a", 3));
   ASSERT_TRUE(info.ok()) << info.status();
   for (uint64_t id = 0; id < 300; ++id) {
-    ASSERT_TRUE(Store(*info, id).ok());
+    ASSERT_TRUE(Upsert(*info, id).ok());
     ASSERT_EQ(*Nearest(*info, id), PointId(id));
   }
   for (const bool is_graceful : {false, true}) {
@@ -235,17 +236,17 @@ TEST_F(RolesTest, CreateWriteSearchRestartDrop) {
   }
 
   const CatalogStamp stamp{.version = CurrentMap()->version};
-  ASSERT_TRUE(Store(*info, 1, stamp).ok());
+  ASSERT_TRUE(Upsert(*info, 1, stamp).ok());
   for (const cluster::ShardInfo& shard : info->shards) ASSERT_TRUE(Count(shard, stamp).ok());
   EXPECT_TRUE(*Drop("a"));
-  // Every shard has committed the fence (ADR 48), so requests that were resolved before the drop
-  // fail. The error depends on how far the removal of the shard has progressed.
-  EXPECT_FALSE(Store(*info, 1, stamp).ok());
+  // Every shard has committed the drop's fence (ADR 48), so requests that were routed with an older
+  // catalog version fail. The error depends on how far the removal of the shard has progressed.
+  EXPECT_FALSE(Upsert(*info, 1, stamp).ok());
   for (const cluster::ShardInfo& shard : info->shards) EXPECT_FALSE(Count(shard, stamp).ok());
 
-  ASSERT_NO_FATAL_FAILURE(WaitForShardDirectories(0));
+  ASSERT_NO_FATAL_FAILURE(WaitForShardDirectoryCount(0));
   EXPECT_EQ(ReasonOf(Nearest(*info, 1).status()), Reason::kShardNotFound);
-  EXPECT_EQ(ReasonOf(Store(*info, 1).status()), Reason::kShardNotFound);
+  EXPECT_EQ(ReasonOf(Upsert(*info, 1).status()), Reason::kShardNotFound);
 }
 
 // Crashes while clients are writing. Every acknowledged write must survive, and no point may appear
@@ -263,7 +264,7 @@ TEST_F(RolesTest, AcknowledgedWritesSurviveCrashes) {
       clients.push_back(std::async(std::launch::async, [&] {
         while (!stop) {
           const uint64_t id = next_id++;
-          if (!Store(*info, id).ok()) continue;
+          if (!Upsert(*info, id).ok()) continue;
           MutexLock lock(mutex);
           acknowledged.insert(id);
         }
@@ -315,7 +316,7 @@ TEST_F(RolesTest, CreateAndDropSurviveCrashes) {
     } else {
       const auto info = Create(Config(name, 1 + static_cast<uint32_t>(random.Below(3))));
       ASSERT_TRUE(info.ok()) << info.status();
-      ASSERT_TRUE(Store(*info, round).ok());
+      ASSERT_TRUE(Upsert(*info, round).ok());
       expected[name] = round;
     }
     if (random.Below(2) == 0) {
@@ -331,7 +332,7 @@ TEST_F(RolesTest, CreateAndDropSurviveCrashes) {
   }
   size_t shards = 0;
   for (const auto& [name, id] : expected) shards += Lookup(name).shards.size();
-  WaitForShardDirectories(shards);
+  WaitForShardDirectoryCount(shards);
 }
 
 // Each client searches after its write is acknowledged and must see that write.
@@ -343,7 +344,7 @@ TEST_F(RolesTest, SearchesSeeEveryAcknowledgedWrite) {
     clients.push_back(std::async(std::launch::async, [&, t] {
       for (uint64_t i = 0; i < 100; ++i) {
         const uint64_t id = t * 1000 + i;
-        ASSERT_TRUE(Store(*info, id).ok());
+        ASSERT_TRUE(Upsert(*info, id).ok());
         const auto nearest = Nearest(*info, id);
         ASSERT_TRUE(nearest.ok()) << nearest.status();
         ASSERT_EQ(*nearest, PointId(id));

@@ -1,4 +1,4 @@
-"""Authentication, indirect access, rate limits and the audit log.
+"""Authentication, access through aliases and lookups, rate limits and the audit log.
 
 test_access_matrix.py covers which role may use which operation.
 """
@@ -21,7 +21,7 @@ def create(manager, name, **settings):
     return path
 
 
-def point_alias(manager, alias, collection):
+def set_alias(manager, alias, collection):
     action = {"create_alias": {"alias_name": alias, "collection_name": collection}}
     manager.result("POST", "/collections/aliases", {"actions": [action]})
 
@@ -79,32 +79,32 @@ def test_revocation_ends_an_open_stream(secured_server, manager, grpc_api):
 
 
 def test_revocation_applies_to_an_idle_stream(secured_server, manager, grpc_api):
-    metadata = [("api-key", manager.create_key("sleeper", {"global": "write"}))]
+    metadata = [("api-key", manager.create_key("idle", {"global": "write"}))]
     messages = queue.Queue()
     with grpc.insecure_channel(secured_server.grpc_address) as channel:
         stub = grpc_api.stub(channel)
         responses = stub.StoreVectors(iter(messages.get, None), metadata=metadata, timeout=60)
-        # The stream began on this connection earlier, so it is authenticated once this returns.
+        # This call shares the stream's connection, so the stream is authenticated when it returns.
         stub.ListCollections(grpc_api.messages.ListCollectionsRequest(), metadata=metadata)
-        manager.result("DELETE", "/cluster/keys/sleeper")
+        manager.result("DELETE", "/cluster/keys/idle")
         messages.put(grpc_api.messages.StoreVectorsRequest(collection="any"))
         messages.put(None)
         assert next(responses).error.reason == "UNAUTHENTICATED"
 
 
-def test_named_key_keeps_its_limits_on_a_node_without_a_static_key(server):
-    anyone = Caller(server, None)
-    path = create(anyone, "open")
-    reader = Caller(server, anyone.create_key("reader", {"global": "read"}))
+def test_named_key_permissions_apply_on_a_node_without_a_static_key(server):
+    anonymous = Caller(server, None)
+    path = create(anonymous, "open")
+    reader = Caller(server, anonymous.create_key("reader", {"global": "read"}))
     assert [reader.status(method, path) for method in ("GET", "DELETE")] == [200, 403]
 
 
-def test_value_exists_revokes_a_token(secured_server, manager):
+def test_jwt_is_rejected_once_its_value_exists_claim_fails(secured_server, manager):
     users = create(manager, "users")
     required_point = {"collection": "users", "matches": [{"key": "of", "value": "users"}]}
     caller = Caller(secured_server, jwt(access="r", value_exists=required_point))
     assert caller.status("GET", "/metrics") == 200
-    manager.result("POST", f"{users}/points/payload", {"points": [1], "payload": {"of": "nobody"}})
+    manager.result("POST", f"{users}/points/payload", {"points": [1], "payload": {"of": "changed"}})
     assert caller.status("GET", "/metrics") == 401
 
 
@@ -112,12 +112,12 @@ def test_access_through_an_alias_is_checked_against_its_collection(secured_serve
     create(manager, "mine")
     create(manager, "secret")
     caller = Caller(secured_server, scoped_jwt("rw", "mine", "current"))
-    point_alias(manager, "current", "mine")
+    set_alias(manager, "current", "mine")
     assert caller.result("GET", "/collections/current/points/1")["payload"]["of"] == "mine"
     assert (
         Caller(secured_server, scoped_jwt("r", "mine")).status("GET", "/collections/current") == 200
     )
-    point_alias(manager, "current", "secret")
+    set_alias(manager, "current", "secret")
     for method, path, body in [
         ("GET", "", None),
         ("GET", "/points/1", None),
@@ -156,7 +156,7 @@ def test_key_rate_limit(secured_server, manager):
 
 def test_collection_rate_limits_count_each_request_once(manager):
     limits = {"enabled": True, "read_rate_limit": 2, "write_rate_limit": 2}
-    path = create(manager, "limited", strict_mode_config=limits)  # makes the first write
+    path = create(manager, "limited", strict_mode_config=limits)  # counts as the first write
     stages = {"prefetch": [{"query": 1}, {"query": [0, 1]}], "query": {"fusion": "rrf"}}
     assert [manager.status("POST", f"{path}/points/query", stages) for _ in range(3)] == [
         200,

@@ -1,7 +1,7 @@
 """Tries every REST operation and gRPC method with every role.
 
-The operations come from openapi.json, vectron.proto and Qdrant's service definitions. One without a
-rule below fails the test.
+The operations come from openapi.json, vectron.proto and Qdrant's service definitions. An operation
+without a rule below fails the test.
 """
 
 import json
@@ -19,13 +19,19 @@ from vectron_tools import ROOT
 MANAGE_CLUSTER = {"global_manager", "global_manager_jwt"}
 MANAGE = MANAGE_CLUSTER | {"manager"}
 INDEX = MANAGE | {"rw_jwt"}
-WRITE_SHARED = INDEX | {"global_writer", "writer", "prw_jwt"}
-WRITE = WRITE_SHARED | {"tenant_writer"}
+WRITE_ID_SETS = INDEX | {"global_writer", "writer", "prw_jwt"}
+WRITE = WRITE_ID_SETS | {"tenant_writer"}
 READ_CLUSTER = MANAGE_CLUSTER | {"global_writer", "global_reader", "global_reader_jwt"}
-READ_SHARED = WRITE_SHARED | READ_CLUSTER | {"reader", "r_jwt"}
-READ = READ_SHARED | WRITE | {"global_tenant_reader"}
+READ_ID_SETS = WRITE_ID_SETS | READ_CLUSTER | {"reader", "r_jwt"}
+READ = READ_ID_SETS | WRITE | {"global_tenant_reader"}
 AUTHENTICATED = READ | {"other_manager"}
-PUBLIC = AUTHENTICATED | {"anonymous", "wrong_key", "forged_jwt", "expired_jwt", "orphaned_jwt"}
+PUBLIC = AUTHENTICATED | {
+    "anonymous",
+    "wrong_key",
+    "forged_jwt",
+    "expired_jwt",
+    "failed_value_exists_jwt",
+}
 
 # "~" abbreviates /collections/{collection_name}.
 REST_RULES = {
@@ -72,13 +78,13 @@ REST_RULES = {
     "DELETE ~/vectors/{vector_name}": MANAGE,
     "PUT ~/index": INDEX,
     "DELETE ~/index/{field_name}": INDEX,
-    "GET ~/id-sets": READ_SHARED,
-    "GET ~/id-sets/{name}": READ_SHARED,
-    "POST ~/id-sets/{name}/scroll": READ_SHARED,
-    "PUT ~/id-sets/{name}": WRITE_SHARED,
-    "DELETE ~/id-sets/{name}": WRITE_SHARED,
-    "POST ~/id-sets/{name}/add": WRITE_SHARED,
-    "POST ~/id-sets/{name}/remove": WRITE_SHARED,
+    "GET ~/id-sets": READ_ID_SETS,
+    "GET ~/id-sets/{name}": READ_ID_SETS,
+    "POST ~/id-sets/{name}/scroll": READ_ID_SETS,
+    "PUT ~/id-sets/{name}": WRITE_ID_SETS,
+    "DELETE ~/id-sets/{name}": WRITE_ID_SETS,
+    "POST ~/id-sets/{name}/add": WRITE_ID_SETS,
+    "POST ~/id-sets/{name}/remove": WRITE_ID_SETS,
     "PUT ~/points": WRITE,
     "POST ~/points/delete": WRITE,
     "PUT ~/points/vectors": WRITE,
@@ -130,9 +136,9 @@ GRPC_RULES = {
     "DeletePayloadKeys": (WRITE, IDS | {"keys": ["a"]}),
     "ClearPayload": (WRITE, IDS),
     "WriteBatch": (WRITE, SHOES | {"operations": [{"clear_payload": {"ids": IDS["ids"]}}]}),
-    "ChangeIdSet": (WRITE_SHARED, SHOES | {"name": "team-a", "drop": True}),
-    "ListIdSets": (READ_SHARED, SHOES),
-    "ScrollIdSet": (READ_SHARED, SHOES | {"name": "team-a", "limit": 3}),
+    "ChangeIdSet": (WRITE_ID_SETS, SHOES | {"name": "team-a", "drop": True}),
+    "ListIdSets": (READ_ID_SETS, SHOES),
+    "ScrollIdSet": (READ_ID_SETS, SHOES | {"name": "team-a", "limit": 3}),
     "GetVectors": (READ, IDS),
     "Search": (READ, SHOES | {"queries": [{"vector": VECTOR, "k": 3}]}),
     "QueryPoints": (READ, SHOES | {"queries": [NEAREST]}),
@@ -163,68 +169,73 @@ GRPC_RULES = {
     "RevokeApiKey": (MANAGE_CLUSTER, {"name": "example"}),
 }
 
-NAMED = {"collection_name": "shoes"}
-SELECTED = {"points": {"ids": [{"num": 1}]}}
-CHANGED = NAMED | {"points_selector": SELECTED}
-VECTORS = NAMED | {"points": [{"id": {"num": 1}, "vectors": {"vector": {"data": VECTOR}}}]}
-SEARCH = NAMED | {"vector": VECTOR, "limit": 3}
-RECOMMEND = NAMED | {"positive_vectors": [{"data": VECTOR}], "limit": 3}
-DISCOVER = NAMED | {"target": {"single": {"vector": {"data": VECTOR}}}, "limit": 3}
+COLLECTION_NAME = {"collection_name": "shoes"}
+SELECTOR = {"points": {"ids": [{"num": 1}]}}
+WITH_SELECTOR = COLLECTION_NAME | {"points_selector": SELECTOR}
+VECTORS = COLLECTION_NAME | {
+    "points": [{"id": {"num": 1}, "vectors": {"vector": {"data": VECTOR}}}]
+}
+SEARCH = COLLECTION_NAME | {"vector": VECTOR, "limit": 3}
+RECOMMEND = COLLECTION_NAME | {"positive_vectors": [{"data": VECTOR}], "limit": 3}
+DISCOVER = COLLECTION_NAME | {"target": {"single": {"vector": {"data": VECTOR}}}, "limit": 3}
 GROUPED = {"group_by": "color", "group_size": 1}
-FIELD = NAMED | {"field_name": "color"}
+FIELD = COLLECTION_NAME | {"field_name": "color"}
 QDRANT_CONFIG = {"vectors_config": {"params": {"size": 4, "distance": "Euclid"}}}
 
 QDRANT_RULES = {
     "Qdrant/HealthCheck": (AUTHENTICATED, {}),
     "Points/Upsert": (WRITE, VECTORS),
     "Points/UpdateVectors": (WRITE, VECTORS),
-    "Points/Delete": (WRITE, NAMED | {"points": SELECTED}),
-    "Points/ClearPayload": (WRITE, NAMED | {"points": SELECTED}),
-    "Points/DeleteVectors": (WRITE, CHANGED | {"vectors": {"names": ["words"]}}),
-    "Points/SetPayload": (WRITE, CHANGED),
-    "Points/OverwritePayload": (WRITE, CHANGED),
-    "Points/DeletePayload": (WRITE, CHANGED | {"keys": ["a"]}),
+    "Points/Delete": (WRITE, COLLECTION_NAME | {"points": SELECTOR}),
+    "Points/ClearPayload": (WRITE, COLLECTION_NAME | {"points": SELECTOR}),
+    "Points/DeleteVectors": (WRITE, WITH_SELECTOR | {"vectors": {"names": ["words"]}}),
+    "Points/SetPayload": (WRITE, WITH_SELECTOR),
+    "Points/OverwritePayload": (WRITE, WITH_SELECTOR),
+    "Points/DeletePayload": (WRITE, WITH_SELECTOR | {"keys": ["a"]}),
     "Points/UpdateBatch": (
         WRITE,
-        NAMED | {"operations": [{"clear_payload": {"points": SELECTED}}]},
+        COLLECTION_NAME | {"operations": [{"clear_payload": {"points": SELECTOR}}]},
     ),
     "Points/CreateFieldIndex": (INDEX, FIELD | {"field_type": "FieldTypeKeyword"}),
     "Points/DeleteFieldIndex": (INDEX, FIELD),
-    "Points/CreateVectorName": (MANAGE, NAMED | {"vector_name": "terms", "sparse_config": {}}),
-    "Points/DeleteVectorName": (MANAGE, NAMED | {"vector_name": "terms"}),
-    "Points/Get": (READ, NAMED | SELECTED["points"]),
-    "Points/Scroll": (READ, NAMED),
-    "Points/Count": (READ, NAMED),
-    "Points/Facet": (READ, NAMED | {"key": "color"}),
-    "Points/Query": (READ, NAMED),
-    "Points/QueryBatch": (READ, NAMED | {"query_points": [NAMED]}),
-    "Points/QueryGroups": (READ, NAMED | GROUPED),
+    "Points/CreateVectorName": (
+        MANAGE,
+        COLLECTION_NAME | {"vector_name": "terms", "sparse_config": {}},
+    ),
+    "Points/DeleteVectorName": (MANAGE, COLLECTION_NAME | {"vector_name": "terms"}),
+    "Points/Get": (READ, COLLECTION_NAME | SELECTOR["points"]),
+    "Points/Scroll": (READ, COLLECTION_NAME),
+    "Points/Count": (READ, COLLECTION_NAME),
+    "Points/Facet": (READ, COLLECTION_NAME | {"key": "color"}),
+    "Points/Query": (READ, COLLECTION_NAME),
+    "Points/QueryBatch": (READ, COLLECTION_NAME | {"query_points": [COLLECTION_NAME]}),
+    "Points/QueryGroups": (READ, COLLECTION_NAME | GROUPED),
     "Points/Search": (READ, SEARCH),
-    "Points/SearchBatch": (READ, NAMED | {"search_points": [SEARCH]}),
+    "Points/SearchBatch": (READ, COLLECTION_NAME | {"search_points": [SEARCH]}),
     "Points/SearchGroups": (READ, SEARCH | GROUPED),
     "Points/Recommend": (READ, RECOMMEND),
-    "Points/RecommendBatch": (READ, NAMED | {"recommend_points": [RECOMMEND]}),
+    "Points/RecommendBatch": (READ, COLLECTION_NAME | {"recommend_points": [RECOMMEND]}),
     "Points/RecommendGroups": (READ, RECOMMEND | GROUPED),
     "Points/Discover": (READ, DISCOVER),
-    "Points/DiscoverBatch": (READ, NAMED | {"discover_points": [DISCOVER]}),
-    "Points/SearchMatrixPairs": (READ, NAMED),
-    "Points/SearchMatrixOffsets": (READ, NAMED),
-    "Collections/Create": (MANAGE, NAMED | QDRANT_CONFIG),
-    "Collections/Update": (MANAGE, NAMED | {"metadata": {"a": {"integer_value": 1}}}),
-    "Collections/Delete": (MANAGE, NAMED),
-    "Collections/Get": (READ, NAMED),
-    "Collections/CollectionExists": (READ, NAMED),
-    "Collections/CollectionClusterInfo": (READ_CLUSTER, NAMED),
+    "Points/DiscoverBatch": (READ, COLLECTION_NAME | {"discover_points": [DISCOVER]}),
+    "Points/SearchMatrixPairs": (READ, COLLECTION_NAME),
+    "Points/SearchMatrixOffsets": (READ, COLLECTION_NAME),
+    "Collections/Create": (MANAGE, COLLECTION_NAME | QDRANT_CONFIG),
+    "Collections/Update": (MANAGE, COLLECTION_NAME | {"metadata": {"a": {"integer_value": 1}}}),
+    "Collections/Delete": (MANAGE, COLLECTION_NAME),
+    "Collections/Get": (READ, COLLECTION_NAME),
+    "Collections/CollectionExists": (READ, COLLECTION_NAME),
+    "Collections/CollectionClusterInfo": (READ_CLUSTER, COLLECTION_NAME),
     "Collections/List": (AUTHENTICATED, {}),
     "Collections/ListAliases": (AUTHENTICATED, {}),
-    "Collections/ListCollectionAliases": (READ, NAMED),
+    "Collections/ListCollectionAliases": (READ, COLLECTION_NAME),
     "Collections/UpdateAliases": (
         MANAGE_CLUSTER,
         {"actions": [{"delete_alias": {"alias_name": "missing"}}]},
     ),
-    "Snapshots/Create": (MANAGE_CLUSTER, NAMED),
-    "Snapshots/List": (MANAGE_CLUSTER, NAMED),
-    "Snapshots/Delete": (MANAGE_CLUSTER, NAMED | {"snapshot_name": "missing"}),
+    "Snapshots/Create": (MANAGE_CLUSTER, COLLECTION_NAME),
+    "Snapshots/List": (MANAGE_CLUSTER, COLLECTION_NAME),
+    "Snapshots/Delete": (MANAGE_CLUSTER, COLLECTION_NAME | {"snapshot_name": "missing"}),
 }
 QDRANT_METHODS = {
     f"{service.name}/{method.name}": method
@@ -233,7 +244,8 @@ QDRANT_METHODS = {
     for method in service.methods
 }
 
-# These find the collection in a listing, which hides it from a caller without rights on it.
+# These operations look the collection up in the list of collections. That list omits collections
+# that the caller has no rights on, so the caller gets 404 instead of 403.
 NOT_FOUND_WITHOUT_RIGHTS = {"GET ~/aliases", "PATCH ~", "ChangeCollection"}
 NOT_FOUND_WITHOUT_RIGHTS |= {"Collections/ListCollectionAliases", "Collections/Update"}
 NOT_FOUND_WITHOUT_RIGHTS |= {"Points/CreateVectorName", "Points/DeleteVectorName"}
@@ -252,7 +264,7 @@ PARAMETERS |= {"node_id": 999, "shard_id": 999, "file": "index.html", "vector_na
 GRPC_DENIALS = {"UNAUTHENTICATED": 401, "PERMISSION_DENIED": 403, "COLLECTION_NOT_FOUND": 404}
 
 
-def example_of(name):
+def example_request(name):
     method, path = name.split()
     content = OPERATIONS[name].get("requestBody", {}).get("content", {})
     body = content.get("application/json", {}).get("example")
@@ -276,7 +288,7 @@ def credentials(manager):
         "wrong_key": API_KEY[:-1],
         "forged_jwt": jwt(READ_ONLY_KEY),
         "expired_jwt": jwt(exp=1),
-        "orphaned_jwt": jwt(value_exists={"collection": "users", "matches": []}),
+        "failed_value_exists_jwt": jwt(value_exists={"collection": "users", "matches": []}),
         "global_manager": API_KEY,
         "global_manager_jwt": jwt(access="m"),
         "global_reader": READ_ONLY_KEY,
@@ -290,12 +302,16 @@ def credentials(manager):
 
 
 def check_roles(name, allowed, manager, credentials, attempt):
-    """`attempt(key)` returns 401, 403 or 404 for such an error, and any other status otherwise."""
-    manager.send(*example_of("PUT ~"))
+    """Checks that exactly the roles in `allowed` may use the operation `name`.
+
+    `attempt(key)` calls the operation and returns an HTTP status. gRPC errors must be mapped to
+    401, 403, 404 or 500 where one of those applies.
+    """
+    manager.send(*example_request("PUT ~"))
     set_tenant = {"payload": {"tenant": "acme"}, "filter": {"must": [{"has_id": [1, 2, 3]}]}}
-    manager.result(*example_of("PUT ~/points"))
+    manager.result(*example_request("PUT ~/points"))
     manager.result("POST", "/collections/shoes/points/payload", set_tenant)
-    manager.result(*example_of("PUT ~/id-sets/{name}"))
+    manager.result(*example_request("PUT ~/id-sets/{name}"))
     for role in sorted(PUBLIC - allowed):
         expected = 403 if role in AUTHENTICATED else 401
         if role == "other_manager" and name in NOT_FOUND_WITHOUT_RIGHTS:
@@ -315,7 +331,7 @@ def test_every_operation_has_a_rule(grpc_api):
 @pytest.mark.parametrize("name", sorted(OPERATIONS))
 def test_rest(secured_server, manager, credentials, name):
     def attempt(key):
-        return Caller(secured_server, key).status(*example_of(name))
+        return Caller(secured_server, key).status(*example_request(name))
 
     check_roles(name, REST_RULES[name], manager, credentials, attempt)
 

@@ -16,12 +16,12 @@ from google.rpc import error_details_pb2
 from grpc_status import rpc_status
 
 OWN_CONNECTION = ("grpc.use_local_subchannel_pool", 1)
-UNLIMITED = ("grpc.max_send_message_length", -1)
+UNLIMITED_SEND_SIZE = ("grpc.max_send_message_length", -1)
 
 
 @pytest.fixture(scope="module")
 def channel(shared_server):
-    with grpc.insecure_channel(shared_server.grpc_address, options=[UNLIMITED]) as opened:
+    with grpc.insecure_channel(shared_server.grpc_address, options=[UNLIMITED_SEND_SIZE]) as opened:
         yield opened
 
 
@@ -70,10 +70,10 @@ def expect_error(call, *args):
     return error.code().name, reason, error.details()
 
 
-NESTED = '{"a":' + "[" * 100 + "]" * 100 + "}"
+DEEPLY_NESTED_PAYLOAD = '{"a":' + "[" * 100 + "]" * 100 + "}"
 
 # case -> (factory of the invalid point, expected reason, expected message fragments)
-POINTS = {
+INVALID_POINTS = {
     "wrong dimension": (
         lambda v1: point(v1, 7, [1, 2]),
         "INVALID_ARGUMENT",
@@ -135,7 +135,7 @@ POINTS = {
         ["payload: a: unpaired surrogate"],
     ),
     "a deep payload": (
-        lambda v1: point(v1, 7, [1, 2, 3, 4], payload=NESTED),
+        lambda v1: point(v1, 7, [1, 2, 3, 4], payload=DEEPLY_NESTED_PAYLOAD),
         "LIMIT_EXCEEDED",
         ["payload", "nested deeper than 64"],
     ),
@@ -147,9 +147,9 @@ POINTS = {
 }
 
 
-@pytest.mark.parametrize("case", POINTS)
+@pytest.mark.parametrize("case", INVALID_POINTS)
 def test_invalid_point_is_identified_and_rejects_its_batch(stub, v1, collection, case):
-    make, reason, expected = POINTS[case]
+    make, reason, expected = INVALID_POINTS[case]
     request = v1.StoreVectorRequest(
         collection=collection, points=[point(v1, 9, [9, 9, 9, 9]), make(v1)]
     )
@@ -206,7 +206,7 @@ def test_last_duplicate_id_in_a_batch_wins(stub, v1):
 
 
 # case -> (query fields, expected reason, expected message fragment)
-QUERIES = {
+INVALID_QUERIES = {
     "wrong dimension": ({"vector": [1, 2]}, "INVALID_ARGUMENT", "dimension 2, expected 4"),
     "NaN": ({"vector": [1, 2, 3, math.nan]}, "INVALID_ARGUMENT", "component 3 is NaN"),
     "infinity": ({"vector": [math.inf, 2, 3, 4]}, "INVALID_ARGUMENT", "component 0 is infinite"),
@@ -216,9 +216,9 @@ QUERIES = {
 }
 
 
-@pytest.mark.parametrize("case", QUERIES)
+@pytest.mark.parametrize("case", INVALID_QUERIES)
 def test_invalid_query_is_rejected(stub, v1, collection, case):
-    fields, reason, expected = QUERIES[case]
+    fields, reason, expected = INVALID_QUERIES[case]
     query = v1.Query(**{"vector": [1, 2, 3, 4], "k": 3, **fields})
     code, actual_reason, message = expect_error(
         stub.Search, v1.SearchRequest(collection=collection, queries=[query])
@@ -271,7 +271,7 @@ def test_missing_and_existing_collections_have_distinct_errors(stub, v1, collect
 
 
 def test_write_sessions_are_validated_and_stale_sequences_fail_fast(stub, v1, collection):
-    def store(**session):
+    def delete_request(**session):
         return v1.DeleteVectorsRequest(
             collection=collection, ids=[v1.PointId(number=99)], session=v1.WriteSession(**session)
         )
@@ -281,12 +281,12 @@ def test_write_sessions_are_validated_and_stale_sequences_fail_fast(stub, v1, co
         ({"session": 5}, "sequence is 0"),
         ({"session": 5, "sequence": 1, "acked_below": 2}, "acked_below is 2"),
     ]:
-        code, reason, message = expect_error(stub.DeleteVectors, store(**bad))
+        code, reason, message = expect_error(stub.DeleteVectors, delete_request(**bad))
         assert (code, reason) == ("INVALID_ARGUMENT", "INVALID_ARGUMENT") and expected in message
-    stub.DeleteVectors(store(session=5, sequence=9, acked_below=9), timeout=30)
+    stub.DeleteVectors(delete_request(session=5, sequence=9, acked_below=9), timeout=30)
     begin = time.monotonic()
     code, reason, message = expect_error(
-        stub.DeleteVectors, store(session=5, sequence=8, acked_below=8)
+        stub.DeleteVectors, delete_request(session=5, sequence=8, acked_below=8)
     )
     assert (code, reason) == ("FAILED_PRECONDITION", "OUTCOME_FORGOTTEN"), message
     assert "write 8" in message and time.monotonic() - begin < 5

@@ -21,7 +21,7 @@ def cosine(a, b):
     return sum(x * y for x, y in zip(a, b)) / math.hypot(*a) / math.hypot(*b)
 
 
-def make_texts(directory):
+def write_data_set(directory):
     rng = random.Random(1)
 
     def vectors(count):
@@ -40,7 +40,7 @@ def make_texts(directory):
     queries = []
     for number, vector in enumerate(query_vectors):
         word = WORDS[number % len(WORDS)]
-        # The `size` condition excludes points in every other query only.
+        # The `size` condition excludes points only in odd-numbered queries.
         bound = 200 if number % 2 else 0
         matching = [
             row
@@ -69,7 +69,7 @@ def make_texts(directory):
 
 
 def test_benchmark_runs_and_finds_the_exact_results(binary, tmp_path):
-    make_texts(tmp_path)
+    write_data_set(tmp_path)
     out = tmp_path / "queries.json"
     completed = subprocess.run(
         [

@@ -16,7 +16,7 @@ def has_sanitizer(server):
 
 
 def send_expensive_grpc_requests(server, grpc_api):
-    """Each must fail because of a budget."""
+    """Asserts that each request is rejected for exceeding a budget."""
     v1 = grpc_api.messages
     name = expensive.COLLECTION.rpartition("/")[2]
     large = v1.VectorInput(id={"number": expensive.LARGE_IDS[-1]})
@@ -43,7 +43,7 @@ def send_expensive_grpc_requests(server, grpc_api):
 
 
 def test_expensive_requests_stay_within_budget_and_do_not_block_others(make_server, grpc_api):
-    """VECTRON_EXPENSIVE_SEED chooses other sizes and another sample of the filtered requests."""
+    """Set VECTRON_EXPENSIVE_SEED to vary the request sizes and the sample of filtered requests."""
     rng = random.Random(os.environ.get("VECTRON_EXPENSIVE_SEED", "1"))
     server = make_server(
         "--read-work-max",
@@ -60,8 +60,8 @@ def test_expensive_requests_stay_within_budget_and_do_not_block_others(make_serv
     def send(request):
         code, response = server.http(request.method, request.path, request.body)
         error = "" if code == 200 else response["status"]["error"]
-        is_bounded = code == 400 and ("budget" in error or "bytes of payload" in error)
-        assert code in (200, 429) or is_bounded, (request.name, request.path, code, error)
+        hit_limit = code == 400 and ("budget" in error or "bytes of payload" in error)
+        assert code in (200, 429) or hit_limit, (request.name, request.path, code, error)
 
     before = server.memory_bytes("VmHWM")
     with expensive.Probe([server]), concurrent.futures.ThreadPoolExecutor(3) as clients:
@@ -69,7 +69,7 @@ def test_expensive_requests_stay_within_budget_and_do_not_block_others(make_serv
         send_expensive_grpc_requests(server, grpc_api)
     if not has_sanitizer(server):
         assert server.memory_bytes("VmHWM") - before < 700 << 20
-    # Failed requests released their memory.
+    # A large query still succeeds, so the failed requests have released their memory.
     assert (
         server.http(
             "POST", expensive.COLLECTION + "/points/query", {"limit": 1_000, "with_payload": True}
@@ -168,7 +168,7 @@ def test_large_limits_are_accepted_within_the_budgets(make_server):
     assert query({"query": mmr, "limit": 2}) == [0, ids[-1]]
     assert query(exact | {"query": {"recommend": {"positive": [0] * 2_000}}, "limit": 1}) == [1]
 
-    # The rows take several batches of queries.
+    # The 20 matrix rows exceed --batch-queries-max, so they are computed in several batches.
     matrix = {"sample": 10**9, "limit": 10**9, "filter": {"must": [{"has_id": ids[:20]}]}}
     pairs = call("/search/matrix/pairs", matrix)["pairs"]
     assert sorted((pair["a"], pair["b"], round(pair["score"])) for pair in pairs) == [

@@ -11,7 +11,7 @@ from vectron_tools import vectron_process
 
 
 @pytest.fixture(scope="module")
-def loaded(shared_server, vectors, tmp_path_factory):
+def loaded_server(shared_server, vectors, tmp_path_factory):
     """(server with the collection `small`, ground truth file, result of the ingestion)."""
     truth = tmp_path_factory.mktemp("truth") / "truth.ivecs"
     subprocess.run(
@@ -67,8 +67,8 @@ def test_unknown_command_is_reported(run):
     assert run().returncode == 2
 
 
-def test_ingest_reports_counts_and_latency(loaded, vectors):
-    _, _, result = loaded
+def test_ingest_reports_counts_and_latency(loaded_server, vectors):
+    _, _, result = loaded_server
     assert result["points"] == result["acked_points"] == result["point_count"] == len(vectors.rows)
     assert result["dimension"] == vectors.dimension
     assert result["batches"]["ok"] == 12 and result["batches"]["failed"] == 0
@@ -77,8 +77,8 @@ def test_ingest_reports_counts_and_latency(loaded, vectors):
     assert 0 < latency["p50"] <= latency["p95"] <= latency["p99"] <= latency["max"]
 
 
-def test_search_measures_recall_and_finds_the_ef_for_a_target(loaded, vectors):
-    server, truth, _ = loaded
+def test_search_measures_recall_and_finds_the_ef_for_a_target(loaded_server, vectors):
+    server, truth, _ = loaded_server
     common = [
         "search",
         "--collection",
@@ -145,8 +145,8 @@ def test_bench_and_admin_support_manhattan_distance(run, server, vectors, tmp_pa
     assert result["runs"][0]["recall_at_10"] >= 0.99
 
 
-def test_search_supports_open_loop_load(loaded, vectors):
-    server, _, _ = loaded
+def test_search_supports_open_loop_load(loaded_server, vectors):
+    server, _, _ = loaded_server
     run = server.bench(
         "search",
         "--collection",
@@ -166,8 +166,8 @@ def test_search_supports_open_loop_load(loaded, vectors):
     assert run["target_per_second"] == 200
 
 
-def test_search_counts_errors_by_code_and_fails(loaded, vectors):
-    server, _, _ = loaded
+def test_search_counts_errors_by_code_and_fails(loaded_server, vectors):
+    server, _, _ = loaded_server
     completed = server.client(
         "bench",
         "search",
@@ -184,8 +184,8 @@ def test_search_counts_errors_by_code_and_fails(loaded, vectors):
     assert "nowhere" in completed.stderr
 
 
-def test_ingest_reports_server_errors(loaded, vectors, tmp_path):
-    server, _, _ = loaded
+def test_ingest_reports_server_errors(loaded_server, vectors, tmp_path):
+    server, _, _ = loaded_server
     completed = server.client(
         "bench",
         "ingest",
@@ -224,15 +224,15 @@ def test_malformed_input_files_are_rejected_before_sending(run, tmp_path, conten
     assert str(path) in completed.stderr and re.search(message, completed.stderr)
 
 
-def test_rpc_measures_an_empty_call(loaded):
-    server, _, _ = loaded
+def test_rpc_measures_an_empty_call(loaded_server):
+    server, _, _ = loaded_server
     result = server.bench("rpc", "--count", 500, "--server-pid", server.pid)
     assert result["ok"] == 500 and result["failed"] == 0
     assert result["latency_ms"]["p50"] > 0
 
 
-def test_admin_shows_the_cluster_and_its_collections(loaded, vectors):
-    server, _, _ = loaded
+def test_admin_shows_the_cluster_and_its_collections(loaded_server, vectors):
+    server, _, _ = loaded_server
     status = json.loads(server.client("admin", "status", "--json").stdout)
     assert len(status["workers"]) == 1
     worker = status["workers"][0]
@@ -254,8 +254,8 @@ def test_admin_shows_the_cluster_and_its_collections(loaded, vectors):
     assert re.search(r"^NODE +STATE", server.client("admin", "status").stdout, re.M)
 
 
-def test_admin_shows_every_replica_of_a_shard(loaded, vectors):
-    server, _, _ = loaded
+def test_admin_shows_every_replica_of_a_shard(loaded_server, vectors):
+    server, _, _ = loaded_server
     shards = json.loads(server.client("admin", "shards", "--collection", "small", "--json").stdout)
     assert len(shards["shards"]) == 2
     for shard in shards["shards"]:
@@ -277,8 +277,8 @@ def test_admin_shows_every_replica_of_a_shard(loaded, vectors):
     assert [shard["state"] for shard in local] == ["Active", "Active"]
 
 
-def test_invalid_admin_commands_are_rejected(loaded):
-    server, _, _ = loaded
+def test_invalid_admin_commands_are_rejected(loaded_server):
+    server, _, _ = loaded_server
     for arguments, message in [
         (["drain", "--node", 9], "node 9 does not exist"),
         (["move", "--shard", 99, "--from", 1, "--to", 2], "shard 99 does not exist"),

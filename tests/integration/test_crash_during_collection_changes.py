@@ -21,7 +21,7 @@ class Client(threading.Thread):
         self.collection = f"c{number}"
         self.random = random.Random(seed)
         self.exists = None  # None: the outcome of the last change is unknown
-        self.acknowledged = 0
+        self.acknowledged_points = 0
         self.errors = []
 
     def run(self):
@@ -44,7 +44,7 @@ class Client(threading.Thread):
         self.exists = None
         self.call("DELETE", "")
         self.exists = False
-        self.acknowledged = 0
+        self.acknowledged_points = 0
         self.exists = None
         self.call(
             "PUT",
@@ -60,7 +60,7 @@ class Client(threading.Thread):
                 {"id": 10 * i + j, "vector": [i, j, 0, 1], "payload": {"i": i}} for j in range(10)
             ]
             self.call("PUT", "/points?wait=true", {"points": points})
-            self.acknowledged += len(points)
+            self.acknowledged_points += len(points)
             found = self.call(
                 "POST", "/points/query", {"query": [i, 3, 0, 1], "limit": 3, "with_payload": True}
             )
@@ -82,12 +82,12 @@ def check(server, clients):
                 "POST", f"/collections/{client.collection}/points/count", {"exact": True}
             )
             assert code == 200, body
-            assert body["result"]["count"] >= client.acknowledged
+            assert body["result"]["count"] >= client.acknowledged_points
 
 
 def test_acknowledged_changes_survive_restarts(server):
     rng = random.Random(1)
-    acknowledged = 0
+    acknowledged_points = 0
     for number in range(ROUNDS):
         clients = [Client(server, i, 10 * number + i) for i in range(CLIENTS)]
         for client in clients:
@@ -100,7 +100,7 @@ def test_acknowledged_changes_survive_restarts(server):
         for client in clients:
             client.join(60)
             assert not client.is_alive()
-        acknowledged += sum(client.acknowledged for client in clients)
+        acknowledged_points += sum(client.acknowledged_points for client in clients)
         server.start()
         check(server, clients)
-    assert acknowledged > 0
+    assert acknowledged_points > 0
