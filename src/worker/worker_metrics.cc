@@ -66,7 +66,7 @@ prometheus::Counter& WorkerMetrics::CounterOf(Operation operation, Reason reason
 }
 
 void WorkerMetrics::SetGauge(const char* name, const char* help, double value) {
-  prometheus::BuildGauge().Name(name).Help(help).Register(*registry_).Add({}).SetGauge(value);
+  prometheus::BuildGauge().Name(name).Help(help).Register(*registry_).Add({}).Set(value);
 }
 
 void WorkerMetrics::SetCounter(const char* name, const char* help, double value) {

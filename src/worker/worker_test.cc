@@ -430,7 +430,7 @@ TEST_F(WorkerTest, SearchesAreRejectedWhenQueueIsFull) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 10'000; ++id) points.push_back(MakePoint(id));
   ASSERT_TRUE(Upsert(16, points).ok());
-  // Start one slow search, then send unowned_points while it runs.
+  // Start one slow search, then send others while it runs.
   SearchQuery query;
   query.vector = {0, 1, 0, 1};
   query.params.set_exact(true);
