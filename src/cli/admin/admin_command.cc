@@ -105,7 +105,7 @@ ClusterOperation TransferLeader(const Arguments& arguments) {
   change->set_shard_id(arguments.shard);
   change->set_to_node_id(arguments.to);
   operation.description =
-      fmt::format("make_operation node {} the leader of shard {}", arguments.to, arguments.shard);
+      fmt::format("make node {} the leader of shard {}", arguments.to, arguments.shard);
   operation.success_message =
       fmt::format("Node {} is now the leader of shard {}.", arguments.to, arguments.shard);
   return operation;
