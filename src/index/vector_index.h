@@ -37,9 +37,10 @@ struct IndexOptions {
   Quantization quantization = Quantization::kSq8;
   uint32_t m = 16;  // Links per node on upper layers; 2m on layer 0.
   uint32_t ef_construction = 200;
-  uint64_t seed = 1;                    // Seeds the assignment of node levels.
-  uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // Times filter plans and checkpoints. Not owned.
+  uint64_t seed = 1;               // Seeds the assignment of node levels.
+  uint64_t slots_max = kSlotsMax;  // Put fails beyond this many slots.
+  // Used to time filter plans and checkpoints. Must outlive the index.
+  const Clock* clock = &SystemClock();
   // Quantizer training is postponed while the new codes would exceed this limit. Null means
   // unlimited.
   MemoryLimit* memory = nullptr;

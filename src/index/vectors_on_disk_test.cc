@@ -16,10 +16,10 @@ using testing::TempFile;
 using testing::Vectors;
 
 constexpr uint32_t kDiskDimension = 128;
-constexpr size_t kDiskCount = 3000;  // More than the index caches.
+constexpr size_t kDiskCount = 3000;  // More vectors than fit in the index's cache.
 
 // A fake source. Like the real store, it cannot read a vector once it is deleted.
-struct MapSource final : VectorSource {
+struct FakeVectorSource final : VectorSource {
   StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
                       std::span<float> vector) const override {
     VECTRON_RETURN_IF_ERROR(error);
@@ -35,7 +35,7 @@ struct MapSource final : VectorSource {
 
 class VectorsOnDisk : public ::testing::Test {
  protected:
-  IndexOptions OnDisk(Metric metric = Metric::kL2) const {
+  IndexOptions OnDiskOptions(Metric metric = Metric::kL2) const {
     return {.dimension = kDiskDimension,
             .metric = metric,
             .m = 8,
@@ -43,7 +43,7 @@ class VectorsOnDisk : public ::testing::Test {
             .vector_source = source_,
             .scanned_components_max = 0};
   }
-  static IndexOptions InMemory(IndexOptions options) {
+  static IndexOptions InMemoryOptions(IndexOptions options) {
     options.vector_source = nullptr;
     return options;
   }
@@ -84,7 +84,7 @@ class VectorsOnDisk : public ::testing::Test {
     });
   }
 
-  const std::shared_ptr<MapSource> source_ = std::make_shared<MapSource>();
+  const std::shared_ptr<FakeVectorSource> source_ = std::make_shared<FakeVectorSource>();
   const TempFile file_;
 };
 
@@ -93,8 +93,8 @@ TEST_F(VectorsOnDisk, ResultsMatchInMemoryIndexBeforeAndAfterACheckpoint) {
   const uint64_t float_bytes = kDiskCount * kDiskDimension * sizeof(float);
   for (const Metric metric : kMetrics) {
     SCOPED_TRACE(MetricName(metric));
-    const auto on_disk = testing::CreateOrDie(OnDisk(metric));
-    const auto in_memory = testing::CreateOrDie(InMemory(OnDisk(metric)));
+    const auto on_disk = testing::CreateOrDie(OnDiskOptions(metric));
+    const auto in_memory = testing::CreateOrDie(InMemoryOptions(OnDiskOptions(metric)));
     Add(*on_disk, vectors);
     Add(*in_memory, vectors);
     ExpectSameResults(*on_disk, *in_memory);
@@ -110,7 +110,7 @@ TEST_F(VectorsOnDisk, ResultsMatchInMemoryIndexBeforeAndAfterACheckpoint) {
 }
 
 TEST_F(VectorsOnDisk, CheckpointHoldsLowBitCodes) {
-  IndexOptions options = OnDisk(Metric::kDot);
+  IndexOptions options = OnDiskOptions(Metric::kDot);
   options.quantization = Quantization::kRabitq2;
   const auto index = testing::CreateOrDie(options);
   const std::vector<Slot> slots = Add(*index, ClusteredVectors(kDiskCount, kDiskDimension, 1));
@@ -128,31 +128,31 @@ TEST_F(VectorsOnDisk, CheckpointHoldsLowBitCodes) {
 TEST_F(VectorsOnDisk, LoadsACheckpointThatHoldsTheVectors) {
   for (const Vectors& vectors : {ClusteredVectors(kDiskCount, kDiskDimension, 1),
                                  testing::ByteVectors(kDiskCount, kDiskDimension, 1)}) {
-    const auto in_memory = testing::CreateOrDie(InMemory(OnDisk()));
+    const auto in_memory = testing::CreateOrDie(InMemoryOptions(OnDiskOptions()));
     Add(*in_memory, vectors);
-    const auto loaded = Reload(*in_memory, OnDisk());
+    const auto loaded = Reload(*in_memory, OnDiskOptions());
     EXPECT_TRUE(loaded->Stats().has_oversized_checkpoint);
     ExpectSameResults(*loaded, *Reload(*in_memory, in_memory->options()));
   }
 }
 
 TEST_F(VectorsOnDisk, LoadReadsNoVectors) {
-  const auto index = testing::CreateOrDie(OnDisk());
+  const auto index = testing::CreateOrDie(OnDiskOptions());
   Add(*index, ClusteredVectors(kDiskCount, kDiskDimension, 1));
   source_->error = Internal("must not be read");
   ExternalVectors::TakeError().IgnoreError();
-  Reload(*index, OnDisk());
+  Reload(*index, OnDiskOptions());
   EXPECT_EQ(ExternalVectors::TakeError(), OkStatus());
 }
 
 TEST_F(VectorsOnDisk, CheckpointRecordsThatIntegralCodesAreLossy) {
-  const auto index = testing::CreateOrDie(OnDisk());
+  const auto index = testing::CreateOrDie(OnDiskOptions());
   Vectors vectors = testing::ByteVectors(kDiskCount, kDiskDimension, 1);
   Add(*index, vectors);
   Vectors inexact = {vectors[0]};
   inexact[0][0] += 0.25f;
   Add(*index, inexact, kDiskCount);
-  ExpectExactDistances(*Reload(*index, OnDisk()), {vectors[0]});
+  ExpectExactDistances(*Reload(*index, OnDiskOptions()), {vectors[0]});
 }
 
 // The deleted nodes are still in the graph when the quantizer is first trained or retrained.
@@ -160,7 +160,7 @@ TEST_F(VectorsOnDisk, DeletedNodesWithoutVectorsDoNotHurtRecall) {
   const Vectors vectors = ClusteredVectors(6000, kDiskDimension, 1);
   const Vectors queries(vectors.begin(), vectors.begin() + 100);
   std::vector<double> recalls;
-  for (const IndexOptions& options : {OnDisk(), InMemory(OnDisk())}) {
+  for (const IndexOptions& options : {OnDiskOptions(), InMemoryOptions(OnDiskOptions())}) {
     auto index = testing::CreateOrDie(options);
     for (auto first = vectors.begin(); first != vectors.end(); first += 600) {
       const auto first_label = static_cast<uint64_t>(first - vectors.begin());
@@ -175,23 +175,23 @@ TEST_F(VectorsOnDisk, DeletedNodesWithoutVectorsDoNotHurtRecall) {
   EXPECT_GE(recalls[0], recalls[1] - 0.02);
 }
 
-TEST_F(VectorsOnDisk, DuplicateOfADeletedVectorHasItsOwnDistance) {
-  const auto index = testing::CreateOrDie(OnDisk());
+TEST_F(VectorsOnDisk, DuplicateOfADeletedVectorHasExactDistance) {
+  const auto index = testing::CreateOrDie(OnDiskOptions());
   const Vectors vectors = ClusteredVectors(100, kDiskDimension, 1);
   const std::vector<Slot> slots = Add(*index, vectors);
   Add(*index, {vectors[7]}, 100);
   Remove(*index, slots[7]);
-  const auto loaded = Reload(*index, OnDisk());
+  const auto loaded = Reload(*index, OnDiskOptions());
   const std::vector<Hit> hits = SearchOrDie(*loaded, vectors[7], {.k = 100, .ef = 100});
   EXPECT_EQ(hits.front().label, 100u);
   EXPECT_EQ(hits.front().distance, 0);
 }
 
 TEST_F(VectorsOnDisk, SearchFailsIfAVectorCannotBeRead) {
-  const auto built = testing::CreateOrDie(OnDisk());
+  const auto built = testing::CreateOrDie(OnDiskOptions());
   const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
   Add(*built, vectors);
-  const auto index = Reload(*built, OnDisk());
+  const auto index = Reload(*built, OnDiskOptions());
   source_->error = Corruption("bad checksum");
   EXPECT_EQ(index->Search(vectors[0], {}).status(), source_->error);
   EXPECT_EQ(index->GetVector(0).status(), source_->error);

@@ -12,7 +12,8 @@
 
 namespace vectron {
 
-// What a credential may do. Each level includes the ones before it. The values are persisted.
+// The access level of a credential. Each level includes the ones before it. The values are
+// persisted.
 enum class Access : uint8_t {
   kNone = 0,
   kRead = 1,    // Search, get, scroll and count points, and describe collections.
@@ -68,7 +69,8 @@ std::string GenerateApiKeySecret();
 std::string HashApiKeySecret(std::string_view secret);
 
 // Returns INVALID_ARGUMENT unless the name consists of letters, digits, '_', '-' and '.', the key
-// grants something, and all fields are within their limits. Deterministic: it ignores the clock.
+// grants at least read access, and all fields are within their limits. Deterministic: it ignores
+// the clock.
 Status ValidateApiKey(const ApiKey& key);
 
 }  // namespace vectron

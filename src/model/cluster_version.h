@@ -20,8 +20,9 @@ using ClusterVersion = uint32_t;
 inline constexpr ClusterVersion kClusterVersionMin = 1;
 inline constexpr ClusterVersion kClusterVersionMax = 3;
 
-// Anything that an older node would reject, ignore or evaluate differently: a catalog command, a
-// shard command format, a file format, analyzer behavior or a search option.
+// A version-gated feature: anything that an older node would reject, ignore or evaluate
+// differently: a catalog command, a shard command format, a file format, analyzer behavior or a
+// search option.
 struct Feature {
   ClusterVersion since;   // The first version that enables it.
   std::string_view name;  // For error messages.
@@ -79,8 +80,9 @@ struct VersionRange {
 
 inline constexpr VersionRange kSupportedVersions{kClusterVersionMin, kClusterVersionMax};
 
-// Returns an error with `reason` and a remedy unless `versions`, the range of `node`, contains the
-// cluster version. `node` names the node in the message. A `version` of 0 is unknown and passes.
+// Checks that a node's supported `versions` contain the cluster version, `version`. Otherwise
+// returns an error with `reason` that names `node` and suggests a fix. Always succeeds if `version`
+// is 0 (unknown).
 Status CheckSupports(std::string_view node, const VersionRange& versions, ClusterVersion version,
                      Reason reason = Reason::kIncompatibleFormat);
 

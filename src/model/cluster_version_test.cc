@@ -8,9 +8,9 @@ namespace {
 
 TEST(ClusterVersionTest, FeatureIsRejectedUntilItsVersion) {
   constexpr Feature kExample{3, "the example"};
-  const Status early = RequireFeature(kExample, 2);
-  EXPECT_EQ(ReasonOf(early), Reason::kUnsupported);
-  EXPECT_THAT(std::string(early.message()),
+  const Status status = RequireFeature(kExample, 2);
+  EXPECT_EQ(ReasonOf(status), Reason::kUnsupported);
+  EXPECT_THAT(std::string(status.message()),
               ::testing::HasSubstr(
                   "the example requires cluster version 3, but the cluster is at version 2"));
   EXPECT_TRUE(RequireFeature(kExample, 3).ok());

@@ -40,9 +40,9 @@ inline constexpr Quantization kQuantizations[] = {Quantization::kNone, Quantizat
 // Returns the number of bits per dimension that graph search uses: 32, 8, 4, 2 or 1.
 uint32_t BitsPerDimension(Quantization value);
 inline bool IsLowBit(Quantization value) { return BitsPerDimension(value) < 8; }
-// Returns the quantization that an index uses when `requested` is configured. 8-bit codes replace
-// low-bit codes under manhattan, which those cannot estimate, and up to 64 dimensions, where an
-// 8-bit code fits in one cache line.
+// Returns the quantization that an index uses when `requested` is configured. Low-bit quantization
+// falls back to 8 bits for the manhattan metric, which RaBitQ cannot estimate, and for 64 or fewer
+// dimensions, where an 8-bit code already fits in one cache line.
 Quantization EffectiveQuantization(Quantization requested, Metric metric, uint32_t dimension);
 
 std::string_view MetricName(Metric metric);             // "l2", "cosine", "dot", "manhattan"
@@ -89,8 +89,8 @@ struct VectorConfig {
   // supported for kMulti.
   bool on_disk = false;
   Datatype datatype = Datatype::kFloat32;
-  // The map version that added the vector to an existing collection, or 0. Set by the catalog. It
-  // distinguishes the vector from an earlier one with the same name.
+  // The cluster map version that added the vector to an existing collection, or 0. Set by the
+  // catalog. It distinguishes the vector from an earlier one with the same name.
   uint64_t added_version = 0;
 
   bool is_sparse() const { return kind == VectorKind::kSparse; }
@@ -145,7 +145,7 @@ Status CollectionNotFound(std::string_view name);
 // the shard and replica counts. The error identifies the invalid field.
 Status ValidateCollectionConfig(const CollectionConfig& config);
 
-// Adds a named vector. Has no effect if the same vector exists, so that a request can be repeated.
+// Adds a named vector. Has no effect if the same vector exists, so that the request is idempotent.
 // Returns INVALID_ARGUMENT if the name is empty or belongs to a different vector.
 Status AddVector(VectorConfig vector, CollectionConfig* config);
 // Removes the vector with this name, if there is one.

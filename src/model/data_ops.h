@@ -106,8 +106,8 @@ struct Select {
   bool payload = false;
   bool vectors = false;
   std::vector<std::string> vector_names;  // Used if `vectors` is set. Empty selects all.
-  // Used if `payload` is set: either the only paths needed (see SelectPaths) or the paths not
-  // needed. The response may contain more, so front ends must still apply the client's exact
+  // Used if `payload` is set: the payload paths to return (see SelectPaths) or to omit. Only one
+  // list is set. The response may contain more, so front ends must still apply the client's exact
   // selection.
   std::vector<PayloadPath> payload_include = {};
   std::vector<PayloadPath> payload_exclude = {};
@@ -132,8 +132,8 @@ struct ExampleScoring {
     // Uses the most similar example: sigmoid(s) if it is positive, otherwise -sigmoid(s).
     kBestScore = 1,
     kSumScores = 2,  // The sum of s over the positives minus the sum over the negatives.
-    // Ranks first by the number of pairs whose positive is nearer than their negative, minus the
-    // number of other pairs, and then by the similarity to the query vector.
+    // Each (positive, negative) pair contributes +1 if the point is nearer to the positive, and -1
+    // otherwise. Ranks by that sum first, and then by the similarity to the query vector.
     kDiscover = 3,
     // The sum over all pairs of x / (1 - x), where x = min(0, s(positive) - s(negative)). All
     // points on the positive side of every pair have the same score.
@@ -160,8 +160,9 @@ struct SearchQuery {
     PointId id;
   };
   std::optional<Hit> after;
-  // The number of the k hits that earlier pages already returned. The search tries to explore as
-  // far as those searches did, so that it finds the same hits. Cannot be combined with `after`.
+  // Offset pagination: how many of the k hits were already returned by earlier pages. The search
+  // tries to visit the same candidates as the searches for those pages, so that the pages are
+  // consistent. Cannot be combined with `after`.
   uint32_t offset = 0;
   // Only matching points are returned.
   FilterRef filter = {};
@@ -207,7 +208,7 @@ struct ScoredRecord {
   float score = 0;  // The user-visible score; see Metric.
 };
 
-// Returns the approximate size in memory, which is charged to the request's budget.
+// Returns the approximate size in memory, which counts toward the request's memory budget.
 inline size_t MemoryBytes(const Record& record) {
   return sizeof(ScoredRecord) + (record.id.is_number() ? 0 : record.id.text().size()) +
          record.vectors.size() * sizeof(NamedVector) + ContentBytes(record);

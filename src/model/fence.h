@@ -5,20 +5,21 @@
 
 #include "base/error.h"
 
-// Fences keep requests from acting on outdated collection metadata (docs/adr/0048).
+// A fence is a minimum cluster map version that a shard enforces, like a fencing token. It keeps
+// requests from acting on outdated collection metadata (docs/adr/0048).
 
 namespace vectron {
 
-// How a request's collection was resolved.
+// Sent with a request to record how the gateway resolved its collection name.
 struct CatalogStamp {
-  // Version of the cached cluster map. 0: the gateway has confirmed the resolution during this
-  // request, so no fence applies.
+  // Version of the cached cluster map that was used. 0 means that the gateway confirmed during this
+  // request that the result is current, so no fence applies.
   uint64_t version = 0;
   bool via_alias = false;
 };
 
-// The oldest cluster map versions from which a shard accepts requests. Neither ever decreases.
-// Invariant: by_name <= by_alias.
+// The minimum CatalogStamp versions that a shard accepts, for requests that address the collection
+// by name and by alias. Neither ever decreases. Invariant: by_name <= by_alias.
 struct Fence {
   uint64_t by_name = 0;
   uint64_t by_alias = 0;
@@ -41,8 +42,8 @@ struct Fence {
 enum class FenceScope : uint8_t {
   kNone = 0,
   kAliases = 1,   // The collection loses an alias.
-  kAll = 2,       // It is dropped.
-  kSettings = 3,  // Its settings or payload indexes change.
+  kAll = 2,       // The collection is dropped.
+  kSettings = 3,  // The collection's settings or payload indexes change.
   kAliasesAndSettings = 4,
 };
 
@@ -55,8 +56,8 @@ inline FenceScope ScopeUnion(FenceScope a, FenceScope b) {
   return ScopeIncludes(b, a) ? b : FenceScope::kAliasesAndSettings;
 }
 
-// Returns the STALE_EPOCH error with which a shard rejects a fenced request. For a write this is
-// final: no attempt with that stamp has been or will be applied.
+// Returns the STALE_EPOCH error with which a shard rejects a fenced request. For a write, the
+// outcome is definite: no attempt with that stamp has been or will be applied.
 inline Status Fenced() {
   return MakeError(Reason::kStaleEpoch, "the request was resolved with outdated metadata",
                    {{"fence", "rejected"}});

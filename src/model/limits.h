@@ -20,8 +20,8 @@ struct Limits {
   size_t batch_queries_max = 1'024;    // Queries or write operations per request.
   size_t payload_bytes_max = 1 << 20;  // Per point.
   size_t payload_depth_max = 64;       // Nesting of objects and arrays; at most kPayloadDepthMax.
-  // The size of a request on any interface. Also bounds the total size of the payloads that one
-  // request leaves on the points it modifies.
+  // The size of a request on any interface. Also bounds the total size of the resulting payloads of
+  // all points that one request modifies.
   size_t request_bytes_max = 64 << 20;
   size_t response_bytes_max = 64 << 20;  // Payloads and vectors per response.
   size_t connections_max = 4'096;        // Per interface.
@@ -31,7 +31,7 @@ struct Limits {
   uint64_t read_work_max = 100'000'000'000;
   uint64_t write_work_max = 1'000'000'000;  // Per shard.
   size_t request_memory_bytes_max = 256 << 20;
-  // Summed over all requests in flight in a process.
+  // The memory limit for all requests in flight in a process, combined.
   size_t total_request_memory_bytes_max = 512 << 20;
 };
 

@@ -8,8 +8,8 @@ namespace {
 
 constexpr int64_t kSecondUs = 1'000'000;
 
-// A single pass without allocations, because every string of a filtered field is tried as a
-// datetime. absl::ParseTime would need one attempt for each combination of the optional parts.
+// Parses in a single pass without allocations, because every string of a filtered field is tried as
+// a datetime. absl::ParseTime would need one attempt for each combination of the optional parts.
 class DatetimeParser {
  public:
   explicit DatetimeParser(std::string_view text) : rest_(text) {}
@@ -79,7 +79,7 @@ class DatetimeParser {
     return true;
   }
 
-  // Ignores case. `word` is in lower case.
+  // Consumes `word` if the input starts with it, ignoring case. `word` must be in lower case.
   bool Consume(std::string_view word) {
     if (rest_.size() < word.size()) return false;
     for (size_t i = 0; i < word.size(); ++i) {

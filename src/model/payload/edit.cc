@@ -27,10 +27,10 @@ constexpr size_t kDepthMax = 1'000;
 struct EditRange {
   size_t begin = 0;
   size_t end = 0;
-  size_t steps_taken = 0;
+  size_t steps_taken = 0;  // Number of leading path steps that exist in the payload.
   // If true, the range is empty: the object that ends here lacks the next step's key.
   bool is_missing_key = false;
-  bool follows_member = false;
+  bool follows_member = false;  // Whether a member inserted here needs a leading comma.
 };
 
 // Finds the range that a path refers to in one pass over the text. The last duplicate key wins.
@@ -126,9 +126,9 @@ std::string MakeValue(std::span<const Step> steps, std::string_view innermost) {
 }
 
 // Merges a patch into the objects at a path within a value. Single use.
-class Merger {
+class PayloadMerger {
  public:
-  Merger(std::string_view patch, NullMember null_member, size_t bytes_max)
+  PayloadMerger(std::string_view patch, NullMember null_member, size_t bytes_max)
       : patch_(patch), null_member_(null_member), bytes_max_(bytes_max) {}
 
   // Appends `value` to `out`, with the patch applied at `steps`.
@@ -137,24 +137,26 @@ class Merger {
     const auto wildcard = std::find_if(steps.begin(), steps.end(), [](const Step& step) {
       return step.kind == Step::Kind::kEveryElement;
     });
-    const auto array_steps = static_cast<size_t>(wildcard - steps.begin());
-    const bool is_to_array = wildcard != steps.end();
+    const auto steps_before_wildcard = static_cast<size_t>(wildcard - steps.begin());
+    const bool has_wildcard = wildcard != steps.end();
     VECTRON_ASSIGN_OR_RETURN(const std::optional<EditRange> range,
-                             EditRangeFinder(value, steps.first(array_steps)).Find());
+                             EditRangeFinder(value, steps.first(steps_before_wildcard)).Find());
     if (!range.has_value()) {
       out->append(value);
       return CheckSize(*out);
     }
-    const std::string_view present = value.substr(range->begin, range->end - range->begin);
-    const bool exists =
-        range->steps_taken == array_steps && present.starts_with(is_to_array ? '[' : '{');
+    const std::string_view existing_value = value.substr(range->begin, range->end - range->begin);
+    const bool exists = range->steps_taken == steps_before_wildcard &&
+                        existing_value.starts_with(has_wildcard ? '[' : '{');
     out->append(value.substr(0, range->begin));
-    if (exists && is_to_array) {
-      VECTRON_RETURN_IF_ERROR(AppendArray(present, steps.subspan(array_steps + 1), out));
+    if (exists && has_wildcard) {
+      VECTRON_RETURN_IF_ERROR(
+          AppendArray(existing_value, steps.subspan(steps_before_wildcard + 1), out));
     } else {
       patched_bytes_ += patch_.size();
-      VECTRON_ASSIGN_OR_RETURN(const std::string merged,
-                               MergeJsonObjects(exists ? present : "", patch_, null_member_));
+      VECTRON_ASSIGN_OR_RETURN(
+          const std::string merged,
+          MergeJsonObjects(exists ? existing_value : "", patch_, null_member_));
       std::string created = MakeValue(steps.subspan(range->steps_taken), merged);
       if (range->is_missing_key) {
         // Strip the braces to add a member to the existing object.
@@ -202,11 +204,12 @@ class Merger {
 };
 
 // Copies a payload, keeping or dropping the values at a set of paths. Single use.
-class Pruner {
+class PayloadPruner {
  public:
   enum class Keep { kListed, kOthers };
 
-  Pruner(std::string_view text, Keep keep) : text_(text), scanner_(text, kDepthMax), keep_(keep) {}
+  PayloadPruner(std::string_view text, Keep keep)
+      : text_(text), scanner_(text, kDepthMax), keep_(keep) {}
 
   StatusOr<std::string> Prune(std::span<const PayloadPath> paths) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(text_.size() * work::kParsedByte));
@@ -216,7 +219,7 @@ class Pruner {
       for (const Step& step : path.steps) {
         VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(kTrieNodeWork + step.key.size()));
       }
-      root.Enter(&path, 0);
+      root.AddPath(&path, 0);
     }
     scanner_.SkipSpace();
     VECTRON_RETURN_IF_ERROR(Copy({&root}));
@@ -225,17 +228,17 @@ class Pruner {
 
  private:
   // A node in a trie of all paths. Each member of a large payload may have to be looked up among
-  // thousands of paths. A node is far larger than its step, so its children are created only when
-  // the payload reaches it.
+  // thousands of paths. A node takes far more memory than a path step, so children are created
+  // lazily, when the scan of the payload reaches their parent.
   struct TrieNode {
     StringMap<std::unique_ptr<TrieNode>> keys;
     absl::flat_hash_map<uint64_t, std::unique_ptr<TrieNode>> elements;
     std::unique_ptr<TrieNode> every_element;
-    std::vector<const PayloadPath*> unexpanded;  // Continue below this node, but have no child yet.
+    std::vector<const PayloadPath*> unexpanded;  // Paths whose child node is not created yet.
     size_t depth = 0;                            // The number of steps that lead here.
     bool is_end = false;
 
-    void Enter(const PayloadPath* path, size_t step_count) {
+    void AddPath(const PayloadPath* path, size_t step_count) {
       depth = step_count;
       if (path->steps.size() == depth) {
         is_end = true;
@@ -260,10 +263,10 @@ class Pruner {
 
   Status Expand(TrieNode* node) {
     if (node->unexpanded.empty()) return OkStatus();
-    // Includes the node's slot in the table of its parent.
+    // The factor 2 accounts for each new node's slot in its parent's hash table.
     VECTRON_RETURN_IF_ERROR(memory_.Add(node->unexpanded.size() * 2 * sizeof(TrieNode)));
     for (const PayloadPath* path : std::exchange(node->unexpanded, {})) {
-      node->Add(path->steps[node->depth])->Enter(path, node->depth + 1);
+      node->Add(path->steps[node->depth])->AddPath(path, node->depth + 1);
     }
     return OkStatus();
   }
@@ -369,19 +372,19 @@ StatusOr<std::string> MergeIntoPayload(std::string_view payload, const PayloadPa
                                        size_t bytes_max) {
   if (path.steps.empty()) return MergeJsonObjects(payload, patch, null_member);
   std::string merged;
-  VECTRON_RETURN_IF_ERROR(Merger(patch, null_member, bytes_max)
+  VECTRON_RETURN_IF_ERROR(PayloadMerger(patch, null_member, bytes_max)
                               .Append(payload.empty() ? "{}" : payload, path.steps, &merged));
   return merged;
 }
 
 StatusOr<std::string> RemoveFromPayload(std::string_view payload,
                                         std::span<const PayloadPath> paths) {
-  return Pruner(payload.empty() ? "{}" : payload, Pruner::Keep::kOthers).Prune(paths);
+  return PayloadPruner(payload.empty() ? "{}" : payload, PayloadPruner::Keep::kOthers).Prune(paths);
 }
 
 StatusOr<std::string> SelectFromPayload(std::string_view payload,
                                         std::span<const PayloadPath> paths) {
-  return Pruner(payload.empty() ? "{}" : payload, Pruner::Keep::kListed).Prune(paths);
+  return PayloadPruner(payload.empty() ? "{}" : payload, PayloadPruner::Keep::kListed).Prune(paths);
 }
 
 }  // namespace vectron

@@ -16,8 +16,8 @@ namespace vectron {
 // along the path are created and values of another type are replaced, but arrays are never
 // extended: an index past the end changes nothing.
 //
-// Both texts must be valid objects; an empty `payload` counts as {}. Because "[]" multiplies the
-// patch, fails with LIMIT_EXCEEDED as soon as the result exceeds `bytes_max`.
+// Both texts must be valid objects; an empty `payload` counts as {}. Because "[]" can apply the
+// patch many times, this fails with LIMIT_EXCEEDED as soon as the result exceeds `bytes_max`.
 StatusOr<std::string> MergeIntoPayload(std::string_view payload, const PayloadPath& path,
                                        std::string_view patch, NullMember null_member,
                                        size_t bytes_max);
