@@ -362,12 +362,12 @@ void PlacementClient::GetMap(Deadline deadline, Callback<ClusterMapPtr> done) {
 
 void PlacementClient::WatchMap(uint64_t known_version, Deadline deadline,
                                Callback<ClusterMapPtr> done) {
-  ClusterMapPtr last;
+  ClusterMapPtr cached;
   {
     MutexLock lock(mutex_);
-    last = cached_map_;
+    cached = cached_map_;
   }
-  if (last != nullptr && last->version > known_version) return done(std::move(last));
+  if (cached != nullptr && cached->version > known_version) return done(std::move(cached));
   Start<ClusterMapPtr>(
       Kind::kWatch, deadline,
       [known_version, deadline](PlacementApi& api, auto responder) {

@@ -22,7 +22,7 @@ using ::testing::AnyOf;
 using vectron::testing::AnyValue;
 using vectron::testing::Same;
 
-Deadline In(Duration time) { return SystemClock().Now() + time; }
+Deadline DeadlineAfter(Duration time) { return SystemClock().Now() + time; }
 
 // A fake placement member that returns fixed responses and records the last request. It can be set
 // to fail, for example with NOT_LEADER, or to withhold its responses.
@@ -152,11 +152,12 @@ class PlacementClientTest : public ::testing::Test {
   Process& ProcessOf(uint64_t node) { return processes_[node - 1]; }
 
   StatusOr<ClusterMapPtr> GetMap(Duration time = seconds(20)) {
-    return SyncCall<ClusterMapPtr>([&](auto done) { client_->GetMap(In(time), std::move(done)); });
+    return SyncCall<ClusterMapPtr>(
+        [&](auto done) { client_->GetMap(DeadlineAfter(time), std::move(done)); });
   }
   StatusOr<bool> Drop(Duration time = seconds(20)) {
     return SyncCall<bool>(
-        [&](auto done) { client_->DropCollection("name", In(time), std::move(done)); });
+        [&](auto done) { client_->DropCollection("name", DeadlineAfter(time), std::move(done)); });
   }
 
   std::array<Process, 3> processes_;
@@ -214,7 +215,7 @@ TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
   ASSERT_TRUE(Drop().ok());
   ProcessOf(2).placement.Fail(MakeError(Reason::kUnavailable, "no newer map"));
   EXPECT_TRUE(SyncCall<ClusterMapPtr>([&](auto done) {
-                client_->WatchMap(0, In(seconds(20)), std::move(done));
+                client_->WatchMap(0, DeadlineAfter(seconds(20)), std::move(done));
               }).ok());
   ProcessOf(2).placement.Fail(OkStatus());
   const int calls = ProcessOf(3).placement.call_count();
@@ -226,7 +227,7 @@ TEST_F(PlacementClientTest, WatchDoesNotChangePreferredMember) {
 TEST_F(PlacementClientTest, WatchReportsAnOutageAfterOneRound) {
   ProcessOf(1).placement.Fail(MakeError(Reason::kUnavailable, "no leader"));
   const auto map = SyncCall<ClusterMapPtr>(
-      [&](auto done) { client_->WatchMap(0, In(seconds(20)), std::move(done)); });
+      [&](auto done) { client_->WatchMap(0, DeadlineAfter(seconds(20)), std::move(done)); });
   EXPECT_EQ(ReasonOf(map.status()), Reason::kUnavailable);
   EXPECT_EQ(ProcessOf(1).placement.call_count(), 1);
 }
@@ -263,7 +264,7 @@ TEST_F(PlacementClientTest, WaitsForLeaderUntilDeadline) {
   EXPECT_THAT(ReasonOf(Drop(milliseconds(50)).status()),
               AnyOf(Reason::kNotLeader, Reason::kOutcomeUnknown));
   Thread election("election", ThreadPriority::kNormal, [&] {
-    while (ProcessOf(2).placement.call_count() < 5) SleepUntil(In(milliseconds(1)));
+    while (ProcessOf(2).placement.call_count() < 5) SleepUntil(DeadlineAfter(milliseconds(1)));
     ProcessOf(2).placement.Fail(OkStatus());
   });
   EXPECT_TRUE(Drop().ok());
@@ -304,7 +305,7 @@ TEST_F(PlacementClientTest, TriesSeedAtOwnFormerAddress) {
 TEST_F(PlacementClientTest, PendingCallFailsOnShutdown) {
   ProcessOf(1).placement.Fail(NotLeader(kPlacementGroup, std::nullopt));
   Thread stopper("stopper", ThreadPriority::kNormal, [&] {
-    while (ProcessOf(1).placement.call_count() == 0) SleepUntil(In(milliseconds(1)));
+    while (ProcessOf(1).placement.call_count() == 0) SleepUntil(DeadlineAfter(milliseconds(1)));
     channels_->Stop();
   });
   EXPECT_FALSE(Drop().ok());

@@ -22,7 +22,7 @@ StreamHello HelloTo(const NodeInfo& peer, const ProcessIdentity& self);
 // Validates the first message of an incoming stream. Returns INCOMPATIBLE_FORMAT if the sender
 // does not support the cluster version or has no version in common with this node, and
 // INVALID_ARGUMENT for any other mismatch. The error names both nodes. Retrying cannot succeed
-// until one of them changes.
+// until the configuration or version of one of the nodes changes.
 Status CheckHello(const StreamHello& hello, const ProcessIdentity& self,
                   const PeerDirectory& directory);
 // Returns true if the peer rejected the stream, as opposed to a transient failure.

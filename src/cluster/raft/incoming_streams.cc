@@ -46,8 +46,9 @@ class IncomingMessages final : public IncomingCall {
   }
   Status HandleFrame(RaftTransport* transport, std::string_view message) {
     VECTRON_ASSIGN_OR_RETURN(MessageFrame frame, Decode<MessageFrame>(message));
-    // Report the fragment with its own empty call. On a slow link, most frames with a fragment also
-    // carry a heartbeat, which would otherwise hide the congestion.
+    // An OnMessages call without messages signals to the host that a large message is still
+    // arriving. Make that call even if the frame also has complete messages, because on a slow link
+    // most frames with a fragment also carry a heartbeat.
     if (frame.part.has_value()) transport->OnMessages(NodeId(from_), {});
     VECTRON_ASSIGN_OR_RETURN(auto messages, reader_->Take(std::move(frame)));
     if (!messages.empty()) transport->OnMessages(NodeId(from_), std::move(messages));

@@ -13,7 +13,8 @@ using consensus::GroupMessage;
 // Frames of this size are small enough to be decoded on the receiver's loop thread and to delay
 // urgent messages only briefly.
 constexpr size_t kFrameBytes = 60 << 10;
-constexpr size_t kSmallBytes = 1 << 10;
+// Messages up to this size may fill the queue to twice its limits.
+constexpr size_t kSmallMessageBytes = 1 << 10;
 // Estimated memory per message, in addition to its payload.
 constexpr size_t kMessageOverhead = 64;
 
@@ -35,7 +36,7 @@ bool MessageQueue::HasCapacityFor(const GroupMessage& message) const {
   const size_t count = urgent_.size() + regular_.size();
   if (message.bytes.size() > limits_.message_bytes_max) return false;
   if (count == 0) return true;
-  const size_t factor = message.bytes.size() <= kSmallBytes ? 2 : 1;
+  const size_t factor = message.bytes.size() <= kSmallMessageBytes ? 2 : 1;
   return count < factor * limits_.count_max &&
          bytes_ + BytesOf(message) <= factor * limits_.bytes_max;
 }

@@ -15,7 +15,7 @@ namespace vectron::cluster {
 // A bounded queue of outgoing Raft messages for one peer. Thread-safe.
 //
 // When the queue is full, new messages are dropped instead of queued ones, because a follower can
-// use entries only up to the first gap. Small messages, which keep groups alive, have higher
+// use entries only up to the first gap. Small messages, such as heartbeats and votes, have higher
 // limits.
 class MessageQueue {
  public:
@@ -61,7 +61,6 @@ class MessageQueue {
 // Reassembles the Raft messages of one stream from its frames. Not thread-safe.
 class FrameReader {
  public:
-  // `message_bytes_max` is the maximum message size.
   explicit FrameReader(size_t message_bytes_max) : message_bytes_max_(message_bytes_max) {}
 
   // Returns the messages that `frame` completes. Returns INVALID_ARGUMENT for a frame that a

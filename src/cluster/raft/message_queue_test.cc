@@ -85,8 +85,8 @@ TEST(MessageQueueTest, FullQueueDropsNewMessagesButFavorsSmallOnes) {
   EXPECT_EQ(received[1].group, GroupId(3));
   EXPECT_EQ(queue.Push(std::vector<GroupMessage>(300, Message(1, 0))).dropped_count, 100u);
   // An oversized message would make the receiver end the stream.
-  MessageQueue narrow({.message_bytes_max = 100});
-  EXPECT_EQ(narrow.Push({Message(1, 101), Message(1, 100)}).dropped_count, 1u);
+  MessageQueue size_limited({.message_bytes_max = 100});
+  EXPECT_EQ(size_limited.Push({Message(1, 101), Message(1, 100)}).dropped_count, 1u);
 }
 
 TEST(MessageQueueTest, PushReportsWhenConsumerMustWake) {
@@ -102,7 +102,7 @@ TEST(MessageQueueTest, PushReportsWhenConsumerMustWake) {
 }
 
 TEST(FrameReaderTest, RejectsInvalidFrames) {
-  const auto reads = [](std::vector<MessageFrame> frames) {
+  const auto accepts = [](std::vector<MessageFrame> frames) {
     FrameReader reader(100);
     for (MessageFrame& frame : frames) {
       if (!reader.Take(std::move(frame)).ok()) return false;
@@ -110,14 +110,14 @@ TEST(FrameReaderTest, RejectsInvalidFrames) {
     return true;
   };
   using Part = MessageFrame::Part;
-  EXPECT_TRUE(reads({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(1), "cd", 0}}}));
-  EXPECT_TRUE(reads({{{{consensus::kHostGroup, "x"}}, {}}}));
-  EXPECT_FALSE(reads({{{{GroupId(1), std::string(101, 'x')}}, {}}}));
-  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "ab", 99}}}));
-  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "ab", ~uint64_t{0}}}}));
-  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "", 5}}}));
-  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(2), "cd", 0}}}));
-  EXPECT_FALSE(reads({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(1), "cd", 1}}}));
+  EXPECT_TRUE(accepts({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(1), "cd", 0}}}));
+  EXPECT_TRUE(accepts({{{{consensus::kHostGroup, "x"}}, {}}}));
+  EXPECT_FALSE(accepts({{{{GroupId(1), std::string(101, 'x')}}, {}}}));
+  EXPECT_FALSE(accepts({{{}, Part{GroupId(1), "ab", 99}}}));
+  EXPECT_FALSE(accepts({{{}, Part{GroupId(1), "ab", ~uint64_t{0}}}}));
+  EXPECT_FALSE(accepts({{{}, Part{GroupId(1), "", 5}}}));
+  EXPECT_FALSE(accepts({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(2), "cd", 0}}}));
+  EXPECT_FALSE(accepts({{{}, Part{GroupId(1), "ab", 2}}, {{}, Part{GroupId(1), "cd", 1}}}));
 }
 
 }  // namespace

@@ -14,7 +14,8 @@ namespace {
 constexpr std::chrono::seconds kStableStreamDuration{1};
 // How often the directory is polled for an unknown peer.
 constexpr std::chrono::milliseconds kUnknownPeerPollInterval{100};
-// An unreachable peer is logged after the delay, and then at intervals.
+// A warning is logged once a peer has been unreachable for kWarningDelay, and then every
+// kWarningInterval.
 constexpr std::chrono::seconds kWarningDelay{2};
 constexpr std::chrono::seconds kWarningInterval{30};
 
@@ -53,7 +54,7 @@ PeerLink::PeerLink(const ProcessIdentity& self, const PeerLinkOptions& options,
       environment_(environment),
       node_(node),
       queue_(options.queue),
-      delay_(options.reconnect_delay),
+      backoff_(options.reconnect_delay),
       next_warning_(SystemClock().Now() + kWarningDelay) {}
 
 PeerLink::~PeerLink() = default;
@@ -77,7 +78,7 @@ size_t PeerLink::Send(std::vector<consensus::GroupMessage> messages) {
 void PeerLink::ReconnectNow() {
   environment_.loop->Post([self = shared_from_this()] {
     if (!self->dial_scheduled_) return;
-    self->delay_ = self->options_.reconnect_delay;
+    self->backoff_ = self->options_.reconnect_delay;
     self->Dial();
   });
 }
@@ -95,8 +96,8 @@ void PeerLink::Close() {
 
 void PeerLink::DialAfter(Duration delay) {
   dial_scheduled_ = true;
-  environment_.loop->PostAfter(delay, [self = shared_from_this(), dial = ++dial_] {
-    if (self->dial_scheduled_ && self->dial_ == dial) self->Dial();
+  environment_.loop->PostAfter(delay, [self = shared_from_this(), dial = ++dial_sequence_] {
+    if (self->dial_scheduled_ && self->dial_sequence_ == dial) self->Dial();
   });
 }
 
@@ -159,7 +160,7 @@ void PeerLink::OnEnd(const net::CallEnd& end) {
     environment_.delivery->OnStreamBroken(node_);
     next_warning_ = now + kWarningDelay;
     VECTRON_LOG_DEBUG("lost node {}: {}", node_.value(), std::string(cause.message()));
-    if (now - accepted_at_ >= kStableStreamDuration) delay_ = options_.reconnect_delay;
+    if (now - accepted_at_ >= kStableStreamDuration) backoff_ = options_.reconnect_delay;
   }
   if (IsRejection(cause)) {
     if (rejection_log_throttle_.ShouldLog(cause, now)) {
@@ -173,8 +174,8 @@ void PeerLink::OnEnd(const net::CallEnd& end) {
     next_warning_ = now + kWarningInterval;
     VECTRON_LOG_WARN("cannot reach node {}: {}", node_.value(), std::string(cause.message()));
   }
-  DialAfter(delay_);
-  delay_ = std::min<Duration>(2 * delay_, options_.reconnect_delay_max);
+  DialAfter(backoff_);
+  backoff_ = std::min<Duration>(2 * backoff_, options_.reconnect_delay_max);
 }
 
 }  // namespace vectron::cluster

@@ -81,9 +81,9 @@ class PeerLink : public std::enable_shared_from_this<PeerLink> {
 
   // Accessed only by the loop thread.
   std::shared_ptr<net::ClientChannel> channel_;
-  uint64_t dial_ = 0;  // Sequence number of the scheduled dial. Older timers are ignored.
+  uint64_t dial_sequence_ = 0;  // Sequence number of the scheduled dial. Older timers are ignored.
   bool dial_scheduled_ = false;
-  Duration delay_;
+  Duration backoff_;
   bool is_accepted_ = false;
   TimePoint accepted_at_;
   TimePoint next_warning_;

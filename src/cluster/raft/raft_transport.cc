@@ -11,7 +11,7 @@
 namespace vectron::cluster {
 namespace {
 
-constexpr std::chrono::milliseconds kDirectoryPeriod{100};
+constexpr std::chrono::milliseconds kDirectoryPollPeriod{100};
 constexpr std::chrono::seconds kSnapshotCleanupPeriod{10};
 
 prometheus::Counter& CounterOf(MetricsRegistry* registry, const char* name, const char* help) {
@@ -43,12 +43,12 @@ StatusOr<std::unique_ptr<RaftTransport>> RaftTransport::Start(const RaftTranspor
       net::ClientLoop::Start({.name = "raft-peers", .priority = ThreadPriority::kLatencyCritical}));
   VECTRON_ASSIGN_OR_RETURN(transport->snapshot_loop_,
                            net::ClientLoop::Start({.name = "snapshots"}));
-  transport->snapshots_in_ =
+  transport->snapshot_receiver_ =
       std::make_unique<SnapshotReceiver>(options.receive, &transport->delivery_);
-  transport->snapshots_out_ = std::make_unique<SnapshotSender>(
+  transport->snapshot_sender_ = std::make_unique<SnapshotSender>(
       options.self, options.send,
       SnapshotSender::Environment{transport->snapshot_loop_.get(), environment.directory,
-                                  &transport->snapshot_files_, options.identity.get()});
+                                  &transport->snapshot_read_pool_, options.identity.get()});
   RaftTransport* const started = transport.get();
   started->message_loop_->Post([started] { started->SyncWithDirectory(); });
   started->snapshot_loop_->Post([started] { started->CleanUpSnapshots(); });
@@ -59,7 +59,7 @@ RaftTransport::RaftTransport(const RaftTransportOptions& options, const Environm
     : options_(options),
       environment_(environment),
       metrics_(environment.metrics),
-      snapshot_files_({.name = "snapshot-read", .priority = ThreadPriority::kBackground}) {}
+      snapshot_read_pool_({.name = "snapshot-read", .priority = ThreadPriority::kBackground}) {}
 
 RaftTransport::~RaftTransport() { Stop(); }
 
@@ -70,23 +70,24 @@ void RaftTransport::Stop() {
     MutexLock lock(mutex_);
     is_stopped_ = true;
     std::swap(links, links_);
-    std::swap(incoming, incoming_);
+    std::swap(incoming, incoming_streams_);
   }
   const grpc::Status cause =
       net::ToGrpcStatus(MakeError(Reason::kShuttingDown, "the process is shutting down"));
   for (const auto& [stream, from] : incoming) stream->End(cause);
   for (const auto& [node, link] : links) link->Close();
-  if (snapshots_out_ != nullptr) snapshots_out_->Stop();
+  if (snapshot_sender_ != nullptr) snapshot_sender_->Stop();
   if (message_loop_ != nullptr) message_loop_->Stop();
   if (snapshot_loop_ != nullptr) snapshot_loop_->Stop();
-  snapshot_files_.Stop();
-  if (snapshots_in_ != nullptr) snapshots_in_->Stop();
+  snapshot_read_pool_.Stop();
+  if (snapshot_receiver_ != nullptr) snapshot_receiver_->Stop();
 }
 
 void RaftTransport::SetReceiver(consensus::TransportReceiver* receiver) {
   delivery_.SetReceiver(receiver);
-  // The receiver also owns the callbacks of outgoing snapshots, so complete them now.
-  if (receiver == nullptr) snapshots_out_->EndAll();
+  // The callbacks of outgoing snapshots refer to the receiver that is being detached, so end those
+  // transfers now.
+  if (receiver == nullptr) snapshot_sender_->EndAll();
 }
 
 // Sending ------------------------------------------------------------------------------
@@ -101,7 +102,7 @@ void RaftTransport::Send(NodeId to, std::vector<consensus::GroupMessage> message
 
 void RaftTransport::SendSnapshot(NodeId to, consensus::SnapshotTransfer transfer,
                                  std::function<void(Status)> done) {
-  snapshots_out_->Send(to, std::move(transfer), std::move(done));
+  snapshot_sender_->Send(to, std::move(transfer), std::move(done));
 }
 
 std::shared_ptr<PeerLink> RaftTransport::LinkTo(NodeId node) {
@@ -132,7 +133,7 @@ void RaftTransport::SyncWithDirectory() {
       }
     }
   }
-  message_loop_->PostAfter(kDirectoryPeriod, [this] { SyncWithDirectory(); });
+  message_loop_->PostAfter(kDirectoryPollPeriod, [this] { SyncWithDirectory(); });
 }
 
 void RaftTransport::Disconnect(NodeId node) {
@@ -145,10 +146,10 @@ void RaftTransport::Disconnect(NodeId node) {
       link = std::move(found->second);
       links_.erase(found);
     }
-    for (const auto& [stream, from] : incoming_) {
+    for (const auto& [stream, from] : incoming_streams_) {
       if (from == node) streams.push_back(stream);
     }
-    for (const auto& stream : streams) incoming_.erase(stream);
+    for (const auto& stream : streams) incoming_streams_.erase(stream);
   }
   if (link != nullptr) link->Close();
   for (const auto& stream : streams) {
@@ -158,7 +159,7 @@ void RaftTransport::Disconnect(NodeId node) {
 }
 
 void RaftTransport::CleanUpSnapshots() {
-  SnapshotReceiver* const snapshots = snapshots_in_.get();
+  SnapshotReceiver* const snapshots = snapshot_receiver_.get();
   // If the queue is full, skip this round. Nothing waits for the cleanup.
   if (!snapshots->Run([snapshots] { snapshots->DropIdle(SystemClock().Now()); })) {
     VECTRON_LOG_DEBUG("postponing cleanup of incoming snapshots: the task queue is full");
@@ -184,12 +185,13 @@ Status RaftTransport::Admit(const std::shared_ptr<IncomingCall>& stream, const S
   {
     MutexLock lock(mutex_);
     if (is_stopped_) return MakeError(Reason::kShuttingDown, "the process is shutting down");
-    for (const auto& [other, from] : incoming_) {
+    for (const auto& [other, from] : incoming_streams_) {
       if (from == hello.from.node) previous = other;
     }
-    incoming_.emplace(stream, hello.from.node);
+    incoming_streams_.emplace(stream, hello.from.node);
   }
-  // End the peer's previous stream now. Its later timeout would report a healthy peer as lost.
+  // End the peer's previous stream now. If it were left to time out, a healthy peer would be
+  // reported as lost.
   if (previous != nullptr) {
     OnStreamBroken(previous, hello.from.node);
     previous->End({grpc::StatusCode::UNAVAILABLE, "replaced by a newer stream"});
@@ -212,7 +214,7 @@ void RaftTransport::OnMessages(NodeId from, std::vector<consensus::GroupMessage>
 void RaftTransport::OnStreamBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from) {
   {
     MutexLock lock(mutex_);
-    if (incoming_.erase(stream) == 0) return;
+    if (incoming_streams_.erase(stream) == 0) return;
   }
   delivery_.OnStreamBroken(from);
 }

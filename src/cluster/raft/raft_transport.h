@@ -69,7 +69,7 @@ class RaftTransport final : public consensus::Transport {
   // Called once when an admitted stream ends.
   void OnStreamBroken(const std::shared_ptr<IncomingCall>& stream, NodeId from);
 
-  SnapshotReceiver* snapshots() const { return snapshots_in_.get(); }
+  SnapshotReceiver* snapshots() const { return snapshot_receiver_.get(); }
   size_t message_bytes_max() const { return options_.link.queue.message_bytes_max; }
 
  private:
@@ -97,14 +97,14 @@ class RaftTransport final : public consensus::Transport {
   // Messages and snapshots use separate threads, so that snapshots never delay messages.
   std::unique_ptr<net::ClientLoop> message_loop_;
   std::unique_ptr<net::ClientLoop> snapshot_loop_;
-  ThreadPool snapshot_files_;  // Reads the files of outgoing snapshots.
-  std::unique_ptr<SnapshotSender> snapshots_out_;
-  std::unique_ptr<SnapshotReceiver> snapshots_in_;
+  ThreadPool snapshot_read_pool_;  // Reads the files of outgoing snapshots.
+  std::unique_ptr<SnapshotSender> snapshot_sender_;
+  std::unique_ptr<SnapshotReceiver> snapshot_receiver_;
 
   Mutex mutex_;
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   std::map<NodeId, std::shared_ptr<PeerLink>> links_ ABSL_GUARDED_BY(mutex_);
-  std::map<std::shared_ptr<IncomingCall>, NodeId> incoming_ ABSL_GUARDED_BY(mutex_);
+  std::map<std::shared_ptr<IncomingCall>, NodeId> incoming_streams_ ABSL_GUARDED_BY(mutex_);
   LogThrottle rejection_log_throttle_ ABSL_GUARDED_BY(mutex_);
 
   // The last directory version processed. Accessed only by the message loop.

@@ -124,7 +124,8 @@ TEST_F(RaftTransportTest, UnresponsivePeerIsReportedLost) {
   one_.WaitUntilConnectedTo(&two_);
 }
 
-// There may be no other node left that could report the new address.
+// A peer's new address must be learned from the peer itself, because there may be no other node
+// left that could report it.
 TEST_F(RaftTransportTest, LearnsPeerAddressFromIncomingStream) {
   two_.options.self.address = two_.address();
   one_.directory.Set(two_.Info("127.0.0.1:1"));

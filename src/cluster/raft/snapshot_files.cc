@@ -28,17 +28,17 @@ Status ErrnoStatus(std::string_view what, const std::string& path, int error) {
   return Internal(message);
 }
 
-bool IsName(std::string_view name) {
+bool IsValidFileName(std::string_view name) {
   return !name.empty() && name.size() <= kNameBytesMax && name != "." && name != ".." &&
          std::all_of(name.begin(), name.end(), [](char c) { return c > ' ' && c < '\x7f'; });
 }
 
 // Returns true for valid names separated by '/', with an optional trailing '/'.
-bool IsPath(std::string_view path) {
+bool IsValidRelativePath(std::string_view path) {
   if (path.ends_with('/')) path.remove_suffix(1);
   for (;;) {
     const size_t end = path.find('/');
-    if (!IsName(path.substr(0, end))) return false;
+    if (!IsValidFileName(path.substr(0, end))) return false;
     if (end == std::string_view::npos) return true;
     path.remove_prefix(end + 1);
   }
@@ -82,7 +82,7 @@ Status CheckSnapshotFiles(const std::vector<SnapshotFile>& files) {
   uint64_t total_bytes = 0;
   StringSet paths;
   for (const SnapshotFile& file : files) {
-    if (file.path.size() > kPathBytesMax || !IsPath(file.path)) {
+    if (file.path.size() > kPathBytesMax || !IsValidRelativePath(file.path)) {
       return InvalidArgument(fmt::format("snapshot contains the invalid path '{}'",
                                          std::string_view(file.path).substr(0, kPathBytesMax)));
     }
@@ -111,15 +111,16 @@ void SnapshotReader::SeekTo(uint64_t position) {
   position_ = position;
   offset_ = position;
   fd_ = net::OwnedFd();
-  for (file_ = 0; file_ < files_.size() && offset_ >= files_[file_].size_bytes; ++file_) {
-    offset_ -= files_[file_].size_bytes;
+  for (file_index_ = 0; file_index_ < files_.size() && offset_ >= files_[file_index_].size_bytes;
+       ++file_index_) {
+    offset_ -= files_[file_index_].size_bytes;
   }
 }
 
 StatusOr<SnapshotChunk> SnapshotReader::Next(size_t bytes_max) {
   SnapshotChunk chunk{.begin = position_};
-  if (file_ < files_.size()) {
-    const SnapshotFile& file = files_[file_];
+  if (file_index_ < files_.size()) {
+    const SnapshotFile& file = files_[file_index_];
     const std::string path = dir_ + "/" + file.path;
     if (!fd_) fd_ = net::OwnedFd(open(path.c_str(), O_RDONLY | O_CLOEXEC | O_NOFOLLOW));
     if (!fd_) return ErrnoStatus("open", path, errno);
@@ -136,14 +137,14 @@ StatusOr<SnapshotChunk> SnapshotReader::Next(size_t bytes_max) {
     }
     offset_ += chunk.bytes.size();
     position_ += chunk.bytes.size();
-    while (file_ < files_.size() && offset_ == files_[file_].size_bytes) {
-      ++file_;
+    while (file_index_ < files_.size() && offset_ == files_[file_index_].size_bytes) {
+      ++file_index_;
       offset_ = 0;
       fd_ = net::OwnedFd();
     }
   }
   chunk.checksum = ChecksumOf(chunk);
-  chunk.is_last = file_ == files_.size();
+  chunk.is_last = file_index_ == files_.size();
   return chunk;
 }
 

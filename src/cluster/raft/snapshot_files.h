@@ -44,7 +44,7 @@ class SnapshotReader {
   const std::string dir_;
   const std::vector<SnapshotFile> files_;
   uint64_t position_ = 0;
-  size_t file_ = 0;
+  size_t file_index_ = 0;
   uint64_t offset_ = 0;  // Offset in the current file.
   net::OwnedFd fd_;      // The current file, opened on first read.
 };

@@ -31,7 +31,9 @@ StatusOr<std::shared_ptr<SnapshotReceiver::IncomingTransfer>> SnapshotReceiver::
   const TimePoint now = SystemClock().Now();
   DropIdle(now);
   const Key key = KeyOf(offer);
-  if (std::find(complete_.begin(), complete_.end(), key) != complete_.end()) return nullptr;
+  if (std::find(completed_transfers_.begin(), completed_transfers_.end(), key) !=
+      completed_transfers_.end())
+    return nullptr;
   auto existing = transfers_.find(key);
   if (existing == transfers_.end()) {
     VECTRON_ASSIGN_OR_RETURN(SnapshotWriter writer, Accept(offer));
@@ -93,8 +95,8 @@ StatusOr<bool> SnapshotReceiver::Write(const std::shared_ptr<IncomingTransfer>& 
     return MakeError(Reason::kUnavailable, "this node is not accepting snapshots at the moment");
   }
   transfers_.erase(key);
-  complete_.push_back(key);
-  if (complete_.size() > kCompletedTransfersMax) complete_.pop_front();
+  completed_transfers_.push_back(key);
+  if (completed_transfers_.size() > kCompletedTransfersMax) completed_transfers_.pop_front();
   return true;
 }
 

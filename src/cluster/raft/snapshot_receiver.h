@@ -47,7 +47,8 @@ class SnapshotReceiver {
 
   // Starts receiving a snapshot from `stream`, or resumes an interrupted transfer. Returns null if
   // the snapshot is already complete. Errors: INVALID_ARGUMENT (invalid offer), OVERLOADED (too
-  // many concurrent snapshots), DISK_FULL, INTERNAL, or the host's own rejection.
+  // many concurrent snapshots), DISK_FULL, INTERNAL, or the error with which the host rejected the
+  // offer.
   StatusOr<std::shared_ptr<IncomingTransfer>> Begin(const SnapshotOffer& offer, const void* stream);
   // Writes a chunk. Returns true if it was the last one and the host now has the snapshot. Errors:
   // UNAVAILABLE (the sender should resend the chunk on a new stream), DISK_FULL, INTERNAL.
@@ -66,8 +67,8 @@ class SnapshotReceiver {
   const SnapshotReceiverOptions options_;
   Delivery& delivery_;
   std::map<Key, std::shared_ptr<IncomingTransfer>> transfers_;
-  std::deque<Key> complete_;  // The most recently completed transfers.
-  ThreadPool thread_;         // Declared last because it uses the other members.
+  std::deque<Key> completed_transfers_;  // The most recently completed transfers.
+  ThreadPool thread_;                    // Declared last because it uses the other members.
 };
 
 }  // namespace vectron::cluster
