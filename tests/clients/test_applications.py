@@ -24,7 +24,8 @@ def point(number, vector, **payload):
     return models.PointStruct(id=str(uuid.UUID(int=number)), vector=vector, payload=payload)
 
 
-def numbers(points):
+def int_ids(points):
+    """Returns the points' UUIDs as integers."""
     return [uuid.UUID(each.id).int for each in points]
 
 
@@ -42,8 +43,8 @@ def test_open_webui(client):
     client.upload_points(name, [point(n, [1, n], tenant_id="ab"[n % 2]) for n in range(6)])
 
     tenant = models.Filter(must=[equals("tenant_id", "a")], should=[])
-    assert numbers(client.query_points(name, [0, 1], query_filter=tenant).points) == [4, 2, 0]
-    assert numbers(client.scroll(name, tenant, limit=999_999_999)[0]) == [0, 2, 4]
+    assert int_ids(client.query_points(name, [0, 1], query_filter=tenant).points) == [4, 2, 0]
+    assert int_ids(client.scroll(name, tenant, limit=999_999_999)[0]) == [0, 2, 4]
     chosen = models.HasIdCondition(has_id=[str(uuid.UUID(int=n)) for n in (0, 1)])
     client.delete(name, models.FilterSelector(filter=models.Filter(must=[*tenant.must, chosen])))
     assert client.count(name).count == 5
@@ -73,9 +74,9 @@ def test_dify(client):
     group = models.Filter(must=[equals("group_id", "g")])
     hits = client.query_points(name, [3, 4], query_filter=group, with_vectors=True).points
     assert [hit.vector for hit in hits] == [[0.6, 0.8], [1, 0]]
-    for word, found in [("SHOES", [0]), ("数据库", [1]), ("a", [])]:
+    for word, expected in [("SHOES", [0]), ("数据库", [1]), ("a", [])]:
         words = models.FieldCondition(key="page_content", match=models.MatchText(text=word))
-        assert numbers(client.scroll(name, models.Filter(must=[words]))[0]) == found
+        assert int_ids(client.scroll(name, models.Filter(must=[words]))[0]) == expected
     assert client.get_collection(name).config.hnsw_config.model_dump(exclude_none=True) == hnsw
 
     no_ids = models.FieldCondition(key="metadata.doc_id", match=models.MatchAny(any=[]))
@@ -102,13 +103,13 @@ def test_roo_code(client):
     code = models.Filter(
         must=[equals("pathSegments.0", "src")], must_not=[equals("type", "metadata")]
     )
-    assert numbers(
+    assert int_ids(
         client.query_points(name, [1, 0], query_filter=code, score_threshold=0.4).points
     ) == [1]
 
     files = [[equals("pathSegments.0", part)] for part in [*map(str, range(5000)), "src"]]
     client.delete(name, models.Filter(should=[models.Filter(must=file) for file in files]))
-    assert numbers(client.scroll(name)[0]) == [0]
+    assert int_ids(client.scroll(name)[0]) == [0]
     client.delete(name, models.Filter(must=[]))
     assert client.count(name).count == 0
 
@@ -116,7 +117,7 @@ def test_roo_code(client):
 def test_payload_only_collection(client):
     client.create_collection("records", vectors_config={})
     client.upsert("records", [point(n, {}, kind=n % 2) for n in range(4)])
-    assert numbers(client.scroll("records", models.Filter(must=[equals("kind", 1)]))[0]) == [1, 3]
+    assert int_ids(client.scroll("records", models.Filter(must=[equals("kind", 1)]))[0]) == [1, 3]
     assert client.get_collection("records").config.params.vectors == {}
 
 
@@ -134,7 +135,7 @@ def test_vectors_are_rounded_to_their_datatype(client):
     assert client.get_collection("datatypes").config.params.vectors == vectors
 
 
-def test_strict_mode_limits_the_data(client):
+def test_strict_mode_limits_point_count_and_sparse_length(client):
     limits = {"enabled": True, "max_points_count": 2, "sparse_config": {"s": {"max_length": 1}}}
     client.create_collection(
         "quota", {}, sparse_vectors_config={"s": {}}, strict_mode_config=limits

@@ -61,7 +61,7 @@ def where(field, operator, value):
     return {"field": f"meta.{field}", "operator": operator, "value": value}
 
 
-def both(*conditions):
+def all_of(*conditions):
     return {"operator": "AND", "conditions": list(conditions)}
 
 
@@ -118,7 +118,7 @@ def test_hybrid_search(store):
         (where("group", "!=", "filling"), len(documents.DOCUMENTS)),
         (where("year", ">=", 2022), 3),
         (where("group", "not in", ["filling", "sound", "graphics"]), 1),
-        (both(where("year", "<", 2021), where("group", "in", ["sound", "editors"])), 2),
+        (all_of(where("year", "<", 2021), where("group", "in", ["sound", "editors"])), 2),
         ({"operator": "NOT", "conditions": [where("year", "<", 2021)]}, 5),
         (where("year", "<", 2021), 122),
     ],

@@ -11,7 +11,7 @@ from langchain_qdrant.sparse_embeddings import SparseEmbeddings, SparseVector
 from qdrant_client import models
 
 
-class Dense(Embeddings):
+class FakeDenseEmbeddings(Embeddings):
     def embed_query(self, text):
         return documents.dense(text)
 
@@ -19,7 +19,7 @@ class Dense(Embeddings):
         return [documents.dense(text) for text in texts]
 
 
-class Sparse(SparseEmbeddings):
+class FakeSparseEmbeddings(SparseEmbeddings):
     def embed_query(self, text):
         indices, values = documents.sparse(text)
         return SparseVector(indices=indices, values=values)
@@ -34,12 +34,12 @@ def store(request, shared_server):
     texts, groups, years = zip(*documents.DOCUMENTS, *documents.FILLER)
     created = QdrantVectorStore.from_texts(
         list(texts),
-        Dense(),
+        FakeDenseEmbeddings(),
         [{"group": g, "year": y} for g, y in zip(groups, years)],
         collection_name=f"langchain-{request.param.value}",
         url=shared_server.http_url,
         retrieval_mode=request.param,
-        sparse_embedding=Sparse(),
+        sparse_embedding=FakeSparseEmbeddings(),
         force_recreate=True,
     )
     yield created
@@ -106,26 +106,27 @@ def test_mmr_skips_near_duplicates(store):
 
 
 def test_add_get_replace_and_delete(store):
-    one, other = str(uuid.uuid4()), str(uuid.uuid4())
+    first_id, second_id = str(uuid.uuid4()), str(uuid.uuid4())
     assert store.add_documents(
-        [Document("a zebra", metadata={"group": "animals"}), Document("an okapi")], ids=[one, other]
-    ) == [one, other]
+        [Document("a zebra", metadata={"group": "animals"}), Document("an okapi")],
+        ids=[first_id, second_id],
+    ) == [first_id, second_id]
     assert texts_of(store.similarity_search("zebra", k=1)) == ["a zebra"]
-    assert set(texts_of(store.get_by_ids([one, other]))) == {"a zebra", "an okapi"}
-    store.add_texts(["a quagga"], ids=[one])
-    assert texts_of(store.get_by_ids([one])) == ["a quagga"]
-    assert store.delete([one]) is True
-    assert texts_of(store.get_by_ids([one, other])) == ["an okapi"]
+    assert set(texts_of(store.get_by_ids([first_id, second_id]))) == {"a zebra", "an okapi"}
+    store.add_texts(["a quagga"], ids=[first_id])
+    assert texts_of(store.get_by_ids([first_id])) == ["a quagga"]
+    assert store.delete([first_id]) is True
+    assert texts_of(store.get_by_ids([first_id, second_id])) == ["an okapi"]
     assert "a quagga" not in texts_of(store.similarity_search("quagga", k=10))
-    assert store.delete([other]) is True
+    assert store.delete([second_id]) is True
 
 
 def test_opens_an_existing_collection(store, shared_server):
     reopened = QdrantVectorStore.from_existing_collection(
         store.collection_name,
-        Dense(),
+        FakeDenseEmbeddings(),
         url=shared_server.http_url,
         retrieval_mode=store.retrieval_mode,
-        sparse_embedding=Sparse(),
+        sparse_embedding=FakeSparseEmbeddings(),
     )
     assert texts_of(reopened.similarity_search("edit text", k=1)) == ["edit text in a terminal"]

@@ -182,6 +182,6 @@ def test_async_api(store):
         await store.adelete("file of animals")
         return added, found.ids, await store.aget_nodes([added])
 
-    added, found, left = asyncio.run(run())
+    added, found, remaining = asyncio.run(run())
     assert found == [added]
-    assert left == []
+    assert remaining == []

@@ -18,7 +18,7 @@ COUNT = 500
 
 @pytest.fixture(scope="module", params=["rest", "grpc"])
 def client(shared_server, request):
-    # The client warns about an unrecognized server version.
+    # Fail if the client warns that the server version is incompatible.
     with warnings.catch_warnings():
         warnings.simplefilter("error")
         opened = QdrantClient(
@@ -53,7 +53,7 @@ def make_collection(client, request):
 
 
 @pytest.fixture
-def filled(client, make_collection, rows):
+def collection(client, make_collection, rows):
     """A Euclidean collection of all rows, with ids 0 to COUNT - 1."""
     name = make_collection(models.VectorParams(size=DIMENSION, distance=models.Distance.EUCLID))
     client.upsert(
@@ -127,33 +127,33 @@ def test_alias_can_be_switched(client, make_collection):
             create_alias=models.CreateAlias(collection_name=collection, alias_name="live")
         )
 
-    def found():
+    def search_alias():
         return [point.id for point in client.query_points("live", query=[1, 0]).points]
 
     assert client.update_collection_aliases([create_alias(old)])
-    assert found() == [1]
+    assert search_alias() == [1]
     assert client.update_collection_aliases(
         [
             models.DeleteAliasOperation(delete_alias=models.DeleteAlias(alias_name="live")),
             create_alias(new),
         ]
     )
-    assert found() == [2]
+    assert search_alias() == [2]
     client.create_payload_index("live", "n", models.PayloadSchemaType.INTEGER)
     assert "n" in client.get_collection(new).payload_schema
     assert [alias.alias_name for alias in client.get_collection_aliases(new).aliases] == ["live"]
     assert client.get_collection_aliases(old).aliases == []
     client.delete_collection(new)
-    assert "COLLECTION_NOT_FOUND" in expect_error(found)[1]
+    assert "COLLECTION_NOT_FOUND" in expect_error(search_alias)[1]
 
 
-def test_payload_indexes_are_listed_in_the_schema(client, filled):
+def test_payload_indexes_are_listed_in_the_schema(client, collection):
     def schema():
-        return client.get_collection(filled).payload_schema
+        return client.get_collection(collection).payload_schema
 
     assert schema() == {}
     for _ in range(2):
-        done = client.create_payload_index(filled, "even", models.PayloadSchemaType.BOOL)
+        done = client.create_payload_index(collection, "even", models.PayloadSchemaType.BOOL)
         assert done.status == models.UpdateStatus.COMPLETED
     text = models.TextIndexParams(
         type=models.TextIndexType.TEXT,
@@ -161,15 +161,15 @@ def test_payload_indexes_are_listed_in_the_schema(client, filled):
         max_token_len=20,
         tokenizer=models.TokenizerType.MULTILINGUAL,
     )
-    client.create_payload_index(filled, "a.b[].c", text)
+    client.create_payload_index(collection, "a.b[].c", text)
     assert schema() == {
         "even": models.PayloadIndexInfo(data_type=models.PayloadSchemaType.BOOL, points=COUNT),
         "a.b[].c": models.PayloadIndexInfo(
             data_type=models.PayloadSchemaType.TEXT, params=text, points=0
         ),
     }
-    client.delete_payload_index(filled, "a.b[].c")
-    client.delete_payload_index(filled, "a.b[].c")
+    client.delete_payload_index(collection, "a.b[].c")
+    client.delete_payload_index(collection, "a.b[].c")
     assert list(schema()) == ["even"]
 
 
@@ -229,7 +229,7 @@ def test_filters(client, make_collection):
     assert found(models.Filter(must=[small])) == [2, 4, 6]
     assert client.count(name).count == 50
     is_grpc = client.init_options["prefer_grpc"]
-    # The client refuses to convert this model to gRPC.
+    # The client cannot convert an incomplete condition to gRPC, so build that message directly.
     incomplete = models.Filter(must=[field("size")])
     if is_grpc:
         incomplete = messages.Filter(must=[{"field": {"key": "size"}}])
@@ -281,36 +281,36 @@ def test_text_matching_follows_the_index_settings(client, make_collection):
     assert client.count(name).count == 4
 
 
-def test_points_round_trip(client, filled, rows):
+def test_points_round_trip(client, collection, rows):
     payload = {"text": 'naïve "quotes" \n', "nested": {"a": [1, 2.5, None, True]}, "empty": {}}
-    name = uuid.uuid4()
+    point_uuid = uuid.uuid4()
     result = client.upsert(
-        filled,
+        collection,
         points=[
-            models.PointStruct(id=str(name), vector=rows[0].tolist(), payload=payload),
+            models.PointStruct(id=str(point_uuid), vector=rows[0].tolist(), payload=payload),
             models.PointStruct(id=2**64 - 1, vector=rows[1].tolist()),
         ],
     )
     assert result.status == models.UpdateStatus.COMPLETED
-    first, second = client.retrieve(filled, ids=[str(name), 2**64 - 1], with_vectors=True)
-    assert first.id == str(name)
+    first, second = client.retrieve(collection, ids=[str(point_uuid), 2**64 - 1], with_vectors=True)
+    assert first.id == str(point_uuid)
     assert first.payload == payload
     assert np.array_equal(np.array(first.vector, dtype=np.float32), rows[0])
     assert second.id == 2**64 - 1
     assert second.payload == {}
-    assert client.retrieve(filled, ids=[999_999]) == []
-    assert client.count(filled).count == COUNT + 2
+    assert client.retrieve(collection, ids=[999_999]) == []
+    assert client.count(collection).count == COUNT + 2
 
 
-def test_upsert_replaces(client, filled, rows):
-    client.upsert(filled, points=[models.PointStruct(id=3, vector=rows[4].tolist())])
-    (record,) = client.retrieve(filled, ids=[3], with_vectors=True)
+def test_upsert_replaces(client, collection, rows):
+    client.upsert(collection, points=[models.PointStruct(id=3, vector=rows[4].tolist())])
+    (record,) = client.retrieve(collection, ids=[3], with_vectors=True)
     assert record.payload == {}
     assert np.array_equal(np.array(record.vector, dtype=np.float32), rows[4])
-    assert client.count(filled).count == COUNT
+    assert client.count(collection).count == COUNT
 
 
-def test_batch_form(client, make_collection, rows):
+def test_columnar_batch_upsert(client, make_collection, rows):
     name = make_collection(models.VectorParams(size=DIMENSION, distance=models.Distance.DOT))
     client.upsert(
         name,
@@ -335,11 +335,11 @@ def test_batch_form(client, make_collection, rows):
 @pytest.mark.parametrize(
     "params", [None, models.SearchParams(hnsw_ef=256), models.SearchParams(exact=True)]
 )
-def test_query_by_vector(client, filled, rows, params):
+def test_query_by_vector(client, collection, rows, params):
     query = rows[17] + np.float32(0.01)
     ids, distances = nearest(rows, query, 10)
     hits = client.query_points(
-        filled,
+        collection,
         query=query.tolist(),
         limit=10,
         search_params=params,
@@ -353,25 +353,25 @@ def test_query_by_vector(client, filled, rows, params):
         assert np.array_equal(np.array(hit.vector, dtype=np.float32), rows[hit.id])
 
 
-def test_pages_and_thresholds(client, filled, rows):
+def test_offset_and_score_threshold(client, collection, rows):
     query = rows[5].tolist()
     ids, distances = nearest(rows, rows[5], 20)
-    page = client.query_points(filled, query=query, limit=5, offset=10).points
+    page = client.query_points(collection, query=query, limit=5, offset=10).points
     assert [hit.id for hit in page] == ids[10:15].tolist()
     threshold = float(distances[ids[3]] + distances[ids[4]]) / 2
-    near = client.query_points(filled, query=query, limit=20, score_threshold=threshold).points
+    near = client.query_points(collection, query=query, limit=20, score_threshold=threshold).points
     assert [hit.id for hit in near] == ids[:4].tolist()
 
 
-def test_query_by_id_excludes_the_point(client, filled, rows):
+def test_query_by_id_excludes_the_point(client, collection, rows):
     ids, _ = nearest(rows, rows[42], 6)
-    hits = client.query_points(filled, query=42, limit=5).points
+    hits = client.query_points(collection, query=42, limit=5).points
     assert [hit.id for hit in hits] == ids[1:].tolist()
 
 
-def test_query_batch(client, filled, rows):
+def test_query_batch(client, collection, rows):
     responses = client.query_batch_points(
-        filled,
+        collection,
         requests=[
             models.QueryRequest(query=rows[i].tolist(), limit=3, with_payload=i == 1)
             for i in range(4)
@@ -425,10 +425,10 @@ def test_named_vectors(client, make_collection):
     assert [hit.id for hit in hits] == [1, 2]
 
 
-def test_scroll_returns_every_point_once(client, filled):
+def test_scroll_returns_every_point_once(client, collection):
     seen, offset, pages = [], None, 0
     while True:
-        records, offset = client.scroll(filled, limit=64, offset=offset, with_payload=["row"])
+        records, offset = client.scroll(collection, limit=64, offset=offset, with_payload=["row"])
         assert all(record.payload == {"row": record.id} for record in records)
         seen += [record.id for record in records]
         pages += 1
@@ -438,54 +438,58 @@ def test_scroll_returns_every_point_once(client, filled):
     assert pages == math.ceil(COUNT / 64)
 
 
-def test_delete(client, filled, rows):
-    client.delete(filled, points_selector=[0, 1, 2, 999_999])
-    assert client.count(filled).count == COUNT - 3
-    assert client.retrieve(filled, ids=[0, 1, 2]) == []
-    hits = client.query_points(filled, query=rows[0].tolist(), limit=10).points
+def test_delete(client, collection, rows):
+    client.delete(collection, points_selector=[0, 1, 2, 999_999])
+    assert client.count(collection).count == COUNT - 3
+    assert client.retrieve(collection, ids=[0, 1, 2]) == []
+    hits = client.query_points(collection, query=rows[0].tolist(), limit=10).points
     assert not {0, 1, 2} & {hit.id for hit in hits}
 
 
-def test_payloads(client, filled):
+def test_payloads(client, collection):
     def payload(point):
-        return client.retrieve(filled, ids=[point])[0].payload
+        return client.retrieve(collection, ids=[point])[0].payload
 
-    client.set_payload(filled, payload={"colour": {"red": None}, "even": None}, points=[0, 1])
+    client.set_payload(collection, payload={"colour": {"red": None}, "even": None}, points=[0, 1])
     assert payload(0) == {"row": 0, "colour": {"red": None}}
-    client.overwrite_payload(filled, payload={"only": [1], "none": None}, points=[1])
+    client.overwrite_payload(collection, payload={"only": [1], "none": None}, points=[1])
     assert payload(1) == {"only": [1], "none": None}
-    client.set_payload(filled, payload={"blue": 1, "red": None}, key="colour", points=[0])
+    client.set_payload(collection, payload={"blue": 1, "red": None}, key="colour", points=[0])
     assert payload(0) == {"row": 0, "colour": {"blue": 1}}
-    client.delete_payload(filled, keys=["row", "not there"], points=[0])
+    client.delete_payload(collection, keys=["row", "not there"], points=[0])
     assert payload(0) == {"colour": {"blue": 1}}
-    client.clear_payload(filled, points_selector=[0])
+    client.clear_payload(collection, points_selector=[0])
     assert payload(0) == {}
-    code, text = expect_error(client.set_payload, filled, payload={"a": 1}, points=[2, 999_999])
+    code, text = expect_error(client.set_payload, collection, payload={"a": 1}, points=[2, 999_999])
     assert code == 404 and "999999" in text
     assert payload(2) == {"row": 2, "even": True}
 
 
-def test_consistency_and_ordering_are_accepted(client, filled, rows):
+def test_consistency_and_ordering_are_accepted(client, collection, rows):
     client.upsert(
-        filled,
+        collection,
         points=[models.PointStruct(id=1, vector=rows[1].tolist())],
         wait=False,
         ordering=models.WriteOrdering.STRONG,
     )
     for level in (1, models.ReadConsistencyType.MAJORITY, models.ReadConsistencyType.ALL):
         hits = client.query_points(
-            filled, query=rows[1].tolist(), limit=1, consistency=level, timeout=30
+            collection, query=rows[1].tolist(), limit=1, consistency=level, timeout=30
         ).points
         assert hits[0].id == 1
-        assert client.retrieve(filled, ids=[1], consistency=level)[0].payload == {}
+        assert client.retrieve(collection, ids=[1], consistency=level)[0].payload == {}
 
 
-def test_empty_requests_return_empty_results(client, filled, rows):
-    assert client.retrieve(filled, ids=[]) == []
-    assert client.query_batch_points(filled, requests=[]) == []
-    assert client.query_points(filled, query=rows[0].tolist(), limit=3, offset=COUNT).points == []
-    assert client.scroll(filled, offset=COUNT) == ([], None)
-    assert client.delete(filled, points_selector=[999_998]).status == models.UpdateStatus.COMPLETED
+def test_empty_requests_return_empty_results(client, collection, rows):
+    assert client.retrieve(collection, ids=[]) == []
+    assert client.query_batch_points(collection, requests=[]) == []
+    assert (
+        client.query_points(collection, query=rows[0].tolist(), limit=3, offset=COUNT).points == []
+    )
+    assert client.scroll(collection, offset=COUNT) == ([], None)
+    assert (
+        client.delete(collection, points_selector=[999_998]).status == models.UpdateStatus.COMPLETED
+    )
     for call in (
         lambda: client.retrieve("nowhere", ids=[]),
         lambda: client.query_batch_points("nowhere", requests=[]),
@@ -494,9 +498,9 @@ def test_empty_requests_return_empty_results(client, filled, rows):
         assert code == 404 and "COLLECTION_NOT_FOUND" in text
 
 
-def test_selectors(client, filled):
+def test_selectors(client, collection):
     def payload(selector):
-        return client.retrieve(filled, ids=[3], with_payload=selector)[0].payload
+        return client.retrieve(collection, ids=[3], with_payload=selector)[0].payload
 
     both = {"row": 3, "even": False}
     assert payload(True) == payload(models.PayloadSelectorExclude(exclude=[])) == both
@@ -505,18 +509,18 @@ def test_selectors(client, filled):
     assert payload(models.PayloadSelectorExclude(exclude=["row"])) == {"even": False}
 
     def vector(selector):
-        return client.retrieve(filled, ids=[3], with_vectors=selector)[0].vector
+        return client.retrieve(collection, ids=[3], with_vectors=selector)[0].vector
 
     assert vector(False) is None
     assert len(vector(True)) == len(vector([""])) == DIMENSION
 
 
-def test_request_defaults(client, filled, rows):
+def test_request_defaults(client, collection, rows):
     """Omitted options behave like their explicit defaults."""
     query = rows[9].tolist()
-    ids = [hit.id for hit in client.query_points(filled, query=query).points]
+    ids = [hit.id for hit in client.query_points(collection, query=query).points]
     assert ids == nearest(rows, rows[9], 10)[0].tolist()
-    for same in (
+    for options in (
         {"using": ""},
         {"query_filter": models.Filter()},
         {"score_threshold": 1e9},
@@ -524,12 +528,14 @@ def test_request_defaults(client, filled, rows):
         {"offset": 0},
         {"search_params": models.SearchParams(exact=True)},
     ):
-        assert [hit.id for hit in client.query_points(filled, query=query, **same).points] == ids
-    assert client.query_points(filled, query=rows[9], limit=1).points[0].id == 9
-    assert client.count(filled, exact=False).count == COUNT
-    assert len(client.scroll(filled)[0]) == 10
-    client.upsert(filled, points=models.Batch(ids=[COUNT], vectors=[query]))
-    assert client.retrieve(filled, ids=[COUNT])[0].payload == {}
+        assert [
+            hit.id for hit in client.query_points(collection, query=query, **options).points
+        ] == ids
+    assert client.query_points(collection, query=rows[9], limit=1).points[0].id == 9
+    assert client.count(collection, exact=False).count == COUNT
+    assert len(client.scroll(collection)[0]) == 10
+    client.upsert(collection, points=models.Batch(ids=[COUNT], vectors=[query]))
+    assert client.retrieve(collection, ids=[COUNT])[0].payload == {}
 
 
 def expect_error(call, *args, **kwargs):
@@ -548,7 +554,7 @@ def expect_error(call, *args, **kwargs):
     return statuses[error.value.code().name], f"{error.value.details()} {details}"
 
 
-def test_unsupported_features_are_named_in_the_error(client, filled, make_collection):
+def test_unsupported_features_are_named_in_the_error(client, collection, make_collection):
     code, text = expect_error(
         make_collection,
         models.VectorParams(size=2, distance=models.Distance.DOT),
@@ -561,12 +567,12 @@ def test_unsupported_features_are_named_in_the_error(client, filled, make_collec
     assert ("Snapshots/CreateFull" if is_grpc else "/snapshots is not supported") in text
 
 
-def test_errors_describe_the_problem(client, filled):
-    code, text = expect_error(client.query_points, filled, query=[1.0, 2.0])
+def test_errors_describe_the_problem(client, collection):
+    code, text = expect_error(client.query_points, collection, query=[1.0, 2.0])
     assert code == 400 and "2" in text and str(DIMENSION) in text
     code, text = expect_error(
         client.upsert,
-        filled,
+        collection,
         points=[
             models.PointStruct(id=1, vector=[0.0] * DIMENSION),
             models.PointStruct(id=77, vector=[0.0] * (DIMENSION + 1)),
@@ -575,14 +581,15 @@ def test_errors_describe_the_problem(client, filled):
     assert code == 400 and "77" in text
     code, text = expect_error(
         client.upsert,
-        filled,
+        collection,
         points=[models.PointStruct(id="not-a-uuid", vector=[0.0] * DIMENSION)],
     )
     assert code == 400 and "UUID" in text
     # A limit above the maximum is accepted if the collection has fewer points than the maximum.
     assert (
-        len(client.query_points(filled, query=[0.0] * DIMENSION, limit=1_000_000).points) == COUNT
+        len(client.query_points(collection, query=[0.0] * DIMENSION, limit=1_000_000).points)
+        == COUNT
     )
     code, text = expect_error(client.query_points, "nowhere", query=[0.0])
     assert code == 404 and "nowhere" in text
-    assert client.count(filled).count == COUNT
+    assert client.count(collection).count == COUNT

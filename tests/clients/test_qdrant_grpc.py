@@ -25,7 +25,7 @@ MAX_SIM = m.MultiVectorConfig(comparator=m.MultiVectorComparator.MAX_SIM)
 
 @pytest.fixture(scope="module")
 def clients(shared_server):
-    """The clients by protocol. Each has a collection of that name."""
+    """Maps "rest" and "grpc" to a client. Each fills a collection named after its protocol."""
     address = {"url": shared_server.http_url, "grpc_port": shared_server.grpc_port, "timeout": 60}
     opened = {
         "rest": QdrantClient(**address, cloud_inference=True),
@@ -75,7 +75,7 @@ def where(key, **condition):
     return m.FieldCondition(key=key, **condition)
 
 
-def only(*ids):
+def id_filter(*ids):
     return m.Filter(must=[m.HasIdCondition(has_id=list(ids))])
 
 
@@ -121,10 +121,10 @@ def fill(client, name):
     client.delete_payload_index(name, "dropped")
     rng = np.random.default_rng(3)
     client.upsert(name, [make_point(i, rng) for i in range(COUNT)])
-    write(client, name)
+    apply_writes(client, name)
 
 
-def write(client, name):
+def apply_writes(client, name):
     def point(point_id, value):
         return m.PointStruct(id=point_id, vector={"dense": [value] * 4}, payload={"v": value})
 
@@ -134,16 +134,16 @@ def write(client, name):
     client.upsert(name, [point(UUID.hex.upper(), 3.5)])
     client.upsert(name, [point(40, 4.5), point(100, 5.5)], update_mode=m.UpdateMode.INSERT_ONLY)
     client.upsert(name, [point(41, 6.5), point(101, 7.5)], update_mode=m.UpdateMode.UPDATE_ONLY)
-    client.upsert(name, [point(42, 8.5), point(43, 9.5)], update_filter=only(42))
+    client.upsert(name, [point(42, 8.5), point(43, 9.5)], update_filter=id_filter(42))
     client.set_payload(name, {"deep": 1}, [44], key="place")
     client.set_payload(name, {"all": True}, m.Filter())
-    client.overwrite_payload(name, {"only": 1}, only(45))
+    client.overwrite_payload(name, {"id_filter": 1}, id_filter(45))
     client.delete_payload(name, ["color", "place.lat"], [46])
     client.clear_payload(name, [47])
     client.update_vectors(name, vectors(48))
     client.delete_vectors(name, ["sparse", "multi"], [49])
     client.delete(name, [50])
-    client.delete(name, only(51))
+    client.delete(name, id_filter(51))
     ids = m.PointIdsList
     operations = [
         m.UpsertOperation(upsert=m.PointsList(points=[point(102, 10.5)])),
@@ -160,7 +160,7 @@ def write(client, name):
 
 
 def normalize(value):
-    """Removes what may differ: versions, the digits of a float32, and {} for no payload."""
+    """Drops point versions and empty payloads and rounds to float32, as these vary by protocol."""
     if hasattr(value, "model_dump"):
         value = value.model_dump(warnings=False)
     if isinstance(value, dict):
@@ -172,7 +172,7 @@ def normalize(value):
 
 
 def check_same(clients, read):
-    """Returns the result of `read(client, collection)`, which must not depend on the protocols."""
+    """Asserts that `read(client, collection)` is equal for REST and gRPC; returns the result."""
     expected = normalize(read(clients["rest"], "rest"))
     assert normalize(read(clients["grpc"], "rest")) == expected, "reads differ"
     assert normalize(read(clients["rest"], "grpc")) == expected, "writes differ"
@@ -261,18 +261,20 @@ CONDITIONS = [
 @pytest.mark.parametrize("condition", CONDITIONS)
 def test_filters(clients, condition):
     def read(client, name):
-        found = m.Filter(must=[condition])
-        return client.scroll(name, found, limit=100, with_payload=False), client.count(name, found)
+        query_filter = m.Filter(must=[condition])
+        return client.scroll(name, query_filter, limit=100, with_payload=False), client.count(
+            name, query_filter
+        )
 
     _, counted = check_same(clients, read)
     assert 0 < counted["count"] < COUNT
 
 
-PAIR = m.ContextPair(positive=1, negative=QUERY)
-NEAR = m.Prefetch(query=QUERY, using="dense", limit=20, filter=m.Filter(must=[SMALL]))
-BOTH = [NEAR, m.Prefetch(query=SPARSE, using="sparse", limit=15)]
+CONTEXT_PAIR = m.ContextPair(positive=1, negative=QUERY)
+DENSE_PREFETCH = m.Prefetch(query=QUERY, using="dense", limit=20, filter=m.Filter(must=[SMALL]))
+HYBRID_PREFETCH = [DENSE_PREFETCH, m.Prefetch(query=SPARSE, using="sparse", limit=15)]
 DECAY = {"x": "price", "target": 10, "scale": 8, "midpoint": 0.25}
-TERMS = [
+FORMULA_TERMS = [
     "$score",
     "missing",
     RED,
@@ -315,14 +317,17 @@ QUERIES = [
         }
         for strategy in m.RecommendStrategy
     ),
-    {"query": m.DiscoverQuery(discover={"target": 5, "context": [PAIR]}), "using": "dense"},
-    {"query": m.ContextQuery(context=[PAIR]), "using": "dense", "limit": 100},
+    {"query": m.DiscoverQuery(discover={"target": 5, "context": [CONTEXT_PAIR]}), "using": "dense"},
+    {"query": m.ContextQuery(context=[CONTEXT_PAIR]), "using": "dense", "limit": 100},
     {"query": m.RelevanceFeedbackQuery(relevance_feedback=FEEDBACK), "using": "dense"},
     {"query": m.OrderByQuery(order_by="price")},
-    {"query": m.FusionQuery(fusion=m.Fusion.RRF), "prefetch": BOTH},
-    {"query": m.FusionQuery(fusion=m.Fusion.DBSF), "prefetch": BOTH},
-    {"query": m.RrfQuery(rrf=m.Rrf(k=30, weights=[2.0, 0.5])), "prefetch": BOTH},
-    {"query": m.FormulaQuery(formula={"sum": TERMS}, defaults={"missing": 4}), "prefetch": NEAR},
+    {"query": m.FusionQuery(fusion=m.Fusion.RRF), "prefetch": HYBRID_PREFETCH},
+    {"query": m.FusionQuery(fusion=m.Fusion.DBSF), "prefetch": HYBRID_PREFETCH},
+    {"query": m.RrfQuery(rrf=m.Rrf(k=30, weights=[2.0, 0.5])), "prefetch": HYBRID_PREFETCH},
+    {
+        "query": m.FormulaQuery(formula={"sum": FORMULA_TERMS}, defaults={"missing": 4}),
+        "prefetch": DENSE_PREFETCH,
+    },
 ]
 
 
@@ -336,7 +341,7 @@ BATCH = [
     m.QueryRequest(query=SPARSE, using="sparse", with_vector=["dense"]),
 ]
 GROUPS = {"query": QUERY, "using": "dense", "limit": 3, "group_size": 2}
-SAMPLE = {"query_filter": only(1, 2, 3, 4), "sample": 4, "limit": 2, "using": "dense"}
+SAMPLE = {"query_filter": id_filter(1, 2, 3, 4), "sample": 4, "limit": 2, "using": "dense"}
 
 
 @pytest.mark.parametrize(
@@ -358,7 +363,7 @@ def test_other_reads(clients, method, options):
 
 
 def test_deprecated_methods_match_their_queries(clients):
-    """Older clients call these, with vectors in the flat form."""
+    """Older clients call Search, Recommend and Discover, with vectors in the `data` field."""
     client = clients["grpc"]
     points = client.grpc_points
     one, two = pb.PointId(num=1), pb.PointId(num=2)
@@ -370,7 +375,7 @@ def test_deprecated_methods_match_their_queries(clients):
     discover = common | {"using": "dense", "target": {"single": {"id": two}}}
     discover["context"] = [{"positive": {"id": one}, "negative": {"vector": {"data": QUERY}}}]
     recommend_query = m.RecommendQuery(recommend={"positive": [1], "negative": [QUERY]})
-    discover_query = m.DiscoverQuery(discover={"target": 2, "context": [PAIR]})
+    discover_query = m.DiscoverQuery(discover={"target": 2, "context": [CONTEXT_PAIR]})
     for name, fields, query in [
         ("Search", search, QUERY),
         ("Recommend", recommend, recommend_query),
@@ -386,12 +391,16 @@ def test_deprecated_methods_match_their_queries(clients):
             continue
         request = getattr(pb, f"{name}PointGroups")(**fields, **grouped)
         groups = getattr(points, f"{name}Groups")(request).result.groups
-        same = client.query_points_groups("grpc", query=query, using="dense", limit=4, **grouped)
-        assert [group.id.string_value for group in groups] == [group.id for group in same.groups]
+        via_query = client.query_points_groups(
+            "grpc", query=query, using="dense", limit=4, **grouped
+        )
+        assert [group.id.string_value for group in groups] == [
+            group.id for group in via_query.groups
+        ]
 
 
-def test_responses_have_vectors_in_the_flat_form_too(clients):
-    """Older clients read only that form."""
+def test_responses_also_fill_the_deprecated_vector_fields(clients):
+    """Older clients read id_filter the deprecated `data`, `indices` and `vectors_count` fields."""
     request = pb.GetPoints(collection_name="grpc", ids=[{"num": 1}], with_vectors={"enable": True})
     [point] = clients["grpc"].grpc_points.Get(request, timeout=60).result
     dense, sparse, multi = (point.vectors.vectors.vectors[n] for n in ("dense", "sparse", "multi"))
@@ -469,7 +478,7 @@ UNSUPPORTED = grpc.StatusCode.UNIMPLEMENTED
         (with_vector("dense", {"data": [math.inf] * 4}), INVALID, "finite"),
         (with_vector("multi", {"data": [1, 2, 3], "vectors_count": 2}), INVALID, "dimension"),
         (with_vector("sparse", {"sparse": {"indices": [1, 2], "values": [1]}}), INVALID, "2 ind"),
-        (with_vector("dense", {"image": {}}), UNSUPPORTED, "only text"),
+        (with_vector("dense", {"image": {}}), UNSUPPORTED, "id_filter text"),
         (query(limit=0), INVALID, "limit"),
         (query(limit=501), INVALID, "limit"),
         (query(timeout=0), INVALID, "timeout"),
@@ -488,7 +497,7 @@ def test_invalid_requests(clients, call, code, text):
     assert error.value.code() == code and text in error.value.details()
 
 
-def test_messages_that_expand_count_toward_the_memory_budget(make_server):
+def test_memory_budget_counts_decompressed_and_decoded_size(make_server):
     server = make_server("--request-memory-bytes-max", "4MiB").start()
     config = {"size": 1, "distance": "Dot", "multivector_config": {"comparator": "max_sim"}}
     server.http("PUT", "/collections/c", {"vectors": config, "shard_number": 1})

@@ -5,9 +5,10 @@ Each round starts a workload of point and metadata operations, injects one fault
   - the nodes that still have a quorum serve reads and writes while the fault lasts;
   - no node exits on its own, and the cluster becomes healthy after the fault;
   - the round's history is linearizable;
-  - every ledger write acknowledged in any round still exists, and all replicas are equal.
+  - every write to the append-only `ledger` collection that was acknowledged in any round still
+  exists, and all replicas are equal.
 
-The seed fixes the faults and their targets, but not the timing. Needs root and iproute2.
+The seed determines the faults and their targets, but not the timing. Needs root and iproute2.
 """
 
 import argparse
@@ -116,7 +117,9 @@ class Faults:
         self.kill_all()
         copies = self._cluster.start_restored_copy(self._majority)
         self._cluster.up()
-        copies[1].kill9()  # without a quorum of its own, the copy looks for other members
+        # Without a quorum, the restored copy contacts other members. Its request to drop the
+        # collection must not reach the original cluster.
+        copies[1].kill9()
         code, response = copies[0].http("DELETE", f"/collections/{Ledger.NAME}?timeout=3")
         assert code != 200, response
         return self._nodes
