@@ -137,7 +137,7 @@ def apply_writes(client, name):
     client.upsert(name, [point(42, 8.5), point(43, 9.5)], update_filter=id_filter(42))
     client.set_payload(name, {"deep": 1}, [44], key="place")
     client.set_payload(name, {"all": True}, m.Filter())
-    client.overwrite_payload(name, {"id_filter": 1}, id_filter(45))
+    client.overwrite_payload(name, {"only": 1}, id_filter(45))
     client.delete_payload(name, ["color", "place.lat"], [46])
     client.clear_payload(name, [47])
     client.update_vectors(name, vectors(48))
@@ -400,7 +400,7 @@ def test_deprecated_methods_match_their_queries(clients):
 
 
 def test_responses_also_fill_the_deprecated_vector_fields(clients):
-    """Older clients read id_filter the deprecated `data`, `indices` and `vectors_count` fields."""
+    """Older clients read only the deprecated `data`, `indices` and `vectors_count` fields."""
     request = pb.GetPoints(collection_name="grpc", ids=[{"num": 1}], with_vectors={"enable": True})
     [point] = clients["grpc"].grpc_points.Get(request, timeout=60).result
     dense, sparse, multi = (point.vectors.vectors.vectors[n] for n in ("dense", "sparse", "multi"))
@@ -478,7 +478,7 @@ UNSUPPORTED = grpc.StatusCode.UNIMPLEMENTED
         (with_vector("dense", {"data": [math.inf] * 4}), INVALID, "finite"),
         (with_vector("multi", {"data": [1, 2, 3], "vectors_count": 2}), INVALID, "dimension"),
         (with_vector("sparse", {"sparse": {"indices": [1, 2], "values": [1]}}), INVALID, "2 ind"),
-        (with_vector("dense", {"image": {}}), UNSUPPORTED, "id_filter text"),
+        (with_vector("dense", {"image": {}}), UNSUPPORTED, "only text"),
         (query(limit=0), INVALID, "limit"),
         (query(limit=501), INVALID, "limit"),
         (query(timeout=0), INVALID, "timeout"),
