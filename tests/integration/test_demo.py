@@ -63,9 +63,9 @@ def test_demo_prints_its_table_and_writes_its_report(binary, texmex_set, tmp_pat
     report = (tmp_path / "out" / "report.html").read_text()
     assert report.count("data:image/png;base64,") == 60 * 11
     assert "http://" not in report and "https://" not in report
-    kept = tmp_path / "out" / "demo-data"
-    assert completed.stdout.endswith(f" serve --data-dir {kept}\n")
-    _, body = make_server(data_dir=kept).start().http("GET", "/collections/demo")
+    data_dir = tmp_path / "out" / "demo-data"
+    assert completed.stdout.endswith(f" serve --data-dir {data_dir}\n")
+    _, body = make_server(data_dir=data_dir).start().http("GET", "/collections/demo")
     assert body["result"]["points_count"] == 6000
 
 
@@ -80,7 +80,7 @@ def test_demo_reports_a_missing_data_file(binary, tmp_path):
     assert completed.returncode == 1 and "no base.bvecs" in completed.stdout
 
 
-def test_standalone_measures_and_survives_kills(binary, texmex_set, tmp_path):
+def test_standalone_benchmark_measures_recall_and_crash_recovery(binary, texmex_set, tmp_path):
     if not (binary.parent / "inprocess_search").exists():
         subprocess.run(
             ["ninja", "-C", binary.parent, "inprocess_search"],

@@ -88,7 +88,7 @@ class Model:
         )
 
     def write(self, count=100):
-        """(code, body) of an upsert of new points."""
+        """Upserts `count` new points and returns the status code and the response body."""
         ids = range(self.next_id, self.next_id + count)
         code, body = self.server.http(
             "PUT",
@@ -145,8 +145,8 @@ def eventually(call, expected_code, timeout_s=30):
 
 
 @pytest.fixture
-def full_server(small_disk, make_server):
-    """(server, model, ballast) on the small disk."""
+def small_disk_server(small_disk, make_server):
+    """Returns (server, model, ballast). The server has 1,000 points and its disk is not full yet."""
     server = make_server("--disk-reserve-bytes", "64MiB", data_dir=small_disk / "data").start()
     model = Model(server)
     assert model.create()[0] == 200
@@ -156,8 +156,8 @@ def full_server(small_disk, make_server):
     return server, model, Ballast(small_disk)
 
 
-def test_upserts_are_rejected_at_a_higher_threshold_than_deletes_and_drops(full_server):
-    server, model, ballast = full_server
+def test_upserts_are_rejected_at_a_higher_threshold_than_deletes_and_drops(small_disk_server):
+    server, model, ballast = small_disk_server
     ballast.leave_free(RESERVE - 8 * MIB)
     body = eventually(model.write, 507)
     message = body["status"]["error"]
@@ -193,7 +193,7 @@ def test_upserts_are_rejected_at_a_higher_threshold_than_deletes_and_drops(full_
     model.check()
 
 
-def test_deleting_points_frees_space_without_room_for_a_copy(small_disk, make_server):
+def test_compaction_frees_space_without_room_for_a_full_copy(small_disk, make_server):
     server = make_server("--disk-reserve-bytes", "64MiB", data_dir=small_disk / "data").start()
     count, dimension = 3000, 4096  # 47 MiB in the store, and as much in the index checkpoint
     config = {
@@ -209,8 +209,8 @@ def test_deleting_points_frees_space_without_room_for_a_copy(small_disk, make_se
     server.admin("compact", "--collection", "c")
     Ballast(small_disk).leave_free(36 * MIB)
 
-    tenth = {"points": list(range(0, count, 10))}
-    assert server.http("POST", "/collections/c/points/delete", tenth)[0] == 200
+    every_tenth = {"points": list(range(0, count, 10))}
+    assert server.http("POST", "/collections/c/points/delete", every_tenth)[0] == 200
     server.admin("compact", "--collection", "c")
     assert free_bytes(small_disk) > 42 * MIB
     server.kill9()
@@ -219,8 +219,8 @@ def test_deleting_points_frees_space_without_room_for_a_copy(small_disk, make_se
 
 
 @pytest.mark.parametrize("available_bytes", [RESERVE // 2, RESERVE // 8, 0])
-def test_a_restart_on_a_full_disk_serves_reads(full_server, available_bytes):
-    server, model, ballast = full_server
+def test_a_restart_on_a_full_disk_serves_reads(small_disk_server, available_bytes):
+    server, model, ballast = small_disk_server
     for stop in (server.kill9, server.stop):
         model.write()
         ballast.leave_free(available_bytes) if available_bytes > 0 else ballast.fill_disk()
@@ -235,8 +235,8 @@ def test_a_restart_on_a_full_disk_serves_reads(full_server, available_bytes):
         model.check()
 
 
-def test_completely_full_disk_loses_nothing_and_allows_drops(full_server):
-    server, model, ballast = full_server
+def test_completely_full_disk_loses_nothing_and_allows_drops(small_disk_server):
+    server, model, ballast = small_disk_server
     ballast.fill_disk()
     assert free_bytes(ballast.directory) < MIB
     eventually(model.write, 507)

@@ -136,7 +136,7 @@ def test_write_retried_across_a_restart_is_applied_once(server, vectors, tmp_pat
     assert verify(server, vectors, log)["points"] == len(vectors.rows)
 
 
-def largest(directory, *patterns):
+def largest_file(directory, *patterns):
     files = [path for pattern in patterns for path in directory.rglob(pattern)]
     assert files, f"no {patterns} below {directory}: {[str(p) for p in directory.rglob('*')]}"
     return max(files, key=lambda path: path.stat().st_size)
@@ -170,7 +170,7 @@ def assert_shard_fails(server, *parts):
 def test_corrupt_log_prevents_startup(server, vectors, tmp_path):
     ingest(server, vectors, tmp_path / "acks", "--create", "--rows", 3000, "--batch", 100)
     server.kill9()
-    log = largest(server.data_dir / "raft", "*.log")
+    log = largest_file(server.data_dir / "raft", "*.log")
     flip_bytes(log, log.stat().st_size // 2)
     assert_startup_fails(server, str(server.data_dir / "raft"))
 
@@ -182,7 +182,7 @@ def test_truncated_store_file_fails_only_its_collection(server, vectors, tmp_pat
     assert server.http("PUT", "/collections/other", settings)[0] == 200
     assert server.client("admin", "status", "--check", check=False).returncode == 0
     assert server.stop() == 0
-    table = largest(server.data_dir / "shards", "*.sst", "*.blob")
+    table = largest_file(server.data_dir / "shards", "*.sst", "*.blob")
     os.truncate(table, table.stat().st_size - 1)
     assert_shard_fails(server, str(table))
     assert server.http("PUT", "/collections/other/points", points)[0] == 200
@@ -202,10 +202,10 @@ def test_truncated_store_file_fails_only_its_collection(server, vectors, tmp_pat
 
 
 def test_store_corruption_found_after_startup_fails_the_shard(server, vectors, tmp_path):
-    """Startup reads only what it needs. The background scrub then locates the corruption."""
+    """Startup does not read whole files, so the background scrub detects the corruption."""
     ingest(server, vectors, tmp_path / "acks", "--create", "--wait-indexed")
     assert server.stop() == 0
-    table = largest(server.data_dir / "shards", "*.sst", "*.blob")
+    table = largest_file(server.data_dir / "shards", "*.sst", "*.blob")
     flip_bytes(table, table.stat().st_size // 2)
     server.start()
     query = {"query": vectors.rows[0], "limit": 1}
@@ -233,7 +233,7 @@ def test_store_corruption_found_after_startup_fails_the_shard(server, vectors, t
         time.sleep(0.1)
     assert "cannot serve" in status and str(table) in status, status
     server.kill9()
-    # From now on, startup verifies all files until they are intact again.
+    # Once corruption was found, every startup verifies all of the shard's files until they pass.
     assert_shard_fails(server, str(table), "offset")
     assert server.stop() == 0
     flip_bytes(table, table.stat().st_size // 2)
@@ -244,6 +244,6 @@ def test_store_corruption_found_after_startup_fails_the_shard(server, vectors, t
 def test_corrupt_catalog_prevents_startup(server, vectors, tmp_path):
     ingest(server, vectors, tmp_path / "acks", "--create", "--rows", 10)
     assert server.stop() == 0
-    state = largest(server.data_dir / "placement", "*")
+    state = largest_file(server.data_dir / "placement", "*")
     flip_bytes(state, state.stat().st_size // 2, 4)
     assert_startup_fails(server, str(server.data_dir / "placement"))

@@ -4,11 +4,11 @@ import random
 
 import pytest
 
-SHARDS = (1, 4, 16)
+SHARD_COUNTS = (1, 4, 16)
 COUNT = 400
 
 
-def store(server, shards):
+def create_collection(server, shards):
     """Creates a collection of random payloads, the same for any `shards`, and returns its path."""
     path = f"/collections/values_{shards}"
     settings = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": shards}
@@ -29,7 +29,7 @@ def store(server, shards):
 
 @pytest.fixture(scope="module")
 def paths(shared_server):
-    return [store(shared_server, shards) for shards in SHARDS]
+    return [create_collection(shared_server, shards) for shards in SHARD_COUNTS]
 
 
 def query_all(server, paths, route, body):
@@ -52,7 +52,7 @@ RED_FILTER = {"must": [{"key": "colour", "match": {"value": "red"}}]}
         {"key": "sizes", "limit": 3},
         {"key": "sizes[]", "limit": 3, "filter": RED_FILTER},
         {"key": "day", "limit": 100},
-        {"key": "nothing"},
+        {"key": "missing"},
     ],
 )
 def test_facets(shared_server, paths, body):
@@ -60,7 +60,7 @@ def test_facets(shared_server, paths, body):
     assert others == [first, first]
     counts = [hit["count"] for hit in first["hits"]]
     assert counts == sorted(counts, reverse=True)
-    assert bool(counts) == (body["key"] != "nothing")
+    assert bool(counts) == (body["key"] != "missing")
 
 
 @pytest.mark.parametrize(

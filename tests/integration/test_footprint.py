@@ -1,4 +1,4 @@
-"""The footprint benchmark, at a size that takes seconds."""
+"""Runs the footprint benchmark on a data set small enough to finish in seconds."""
 
 import json
 

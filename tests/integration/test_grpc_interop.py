@@ -29,9 +29,9 @@ def channel(request, binary):
     )
     try:
         address = server.stdout.readline().decode().strip()
-        root = b"".join(iter(lambda: server.stdout.readline().lstrip(b"\n"), b""))
-        if root:
-            opened = grpc.secure_channel(address, grpc.ssl_channel_credentials(root))
+        root_certificate = b"".join(iter(lambda: server.stdout.readline().lstrip(b"\n"), b""))
+        if root_certificate:
+            opened = grpc.secure_channel(address, grpc.ssl_channel_credentials(root_certificate))
         else:
             opened = grpc.insecure_channel(address)
         with opened:
@@ -65,7 +65,7 @@ def error_of(function, *args, **options):
 
 
 @contextlib.contextmanager
-def handler_is_cancelled(channel):
+def expect_handler_cancellation(channel):
     before = int(unary(channel, "CancelledCount", b""))
     yield
     deadline = time.monotonic() + TIMEOUT_S
@@ -126,7 +126,7 @@ def test_cancel_after_begin(channel):
 
 
 def test_cancel_after_first_response(channel):
-    with handler_is_cancelled(channel), open_stream(channel, "Echo") as (send, call):
+    with expect_handler_cancellation(channel), open_stream(channel, "Echo") as (send, call):
         send(bytes(27182))
         assert len(next(call)) == 27182
         call.cancel()
@@ -134,7 +134,10 @@ def test_cancel_after_first_response(channel):
 
 
 def test_timeout_on_sleeping_server(channel):
-    with handler_is_cancelled(channel), open_stream(channel, "TotalSize", 0.5) as (send, call):
+    with (
+        expect_handler_cancellation(channel),
+        open_stream(channel, "TotalSize", 0.5) as (send, call),
+    ):
         send(bytes(27182))
         assert error_of(next, call)[0] == grpc.StatusCode.DEADLINE_EXCEEDED
 

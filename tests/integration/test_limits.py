@@ -195,7 +195,7 @@ def test_grpc_connection_limit_is_enforced_and_slots_are_freed(make_server):
     assert float(rejected.split()[1]) >= 4
 
 
-def test_payloads_are_bounded_by_the_setting(make_server):
+def test_payload_bytes_max_limits_the_stored_payload(make_server):
     server = make_server("--payload-bytes-max", "4MiB").start()
     create(server, "c")
     large = "x" * (2 << 20)

@@ -11,8 +11,8 @@ from vectron_tools import vectron_process
 
 COLLECTION = {"vectors": {"size": 2, "distance": "Dot"}}
 POINT_BYTES = 900_000
-# A segment holds 64 MiB.
-FIRST_COUNT = 80
+# Number of points that is enough to fill one 64 MiB log segment.
+POINTS_PER_SEGMENT = 80
 
 
 def upsert(server, point):
@@ -63,14 +63,14 @@ CORRUPTIONS = {
 
 @pytest.fixture(scope="module")
 def two_segments(binary, tmp_path_factory):
-    """A data directory after kill -9, with acknowledged writes in the log's second segment."""
+    """Returns (data directory, point count) after kill -9, with writes in the second segment."""
     directory = tmp_path_factory.mktemp("two")
     server = vectron_process.Server(binary, directory / "data", directory / "log").start()
     code, body = server.http("PUT", "/collections/c", COLLECTION)
     assert code == 200, body
     point = 0
     while len(segments(server.data_dir)) < 2 or segments(server.data_dir)[-1].stat().st_size < 3e6:
-        assert point < 3 * FIRST_COUNT
+        assert point < 3 * POINTS_PER_SEGMENT
         upsert(server, point)
         point += 1
     server.kill9()

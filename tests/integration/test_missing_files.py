@@ -1,6 +1,7 @@
-"""A missing file fails its shard, or the startup if it belongs to no shard. The error names it.
+"""A missing shard file fails that shard, and any other missing file prevents startup.
 
-Files left half created or half deleted by a crash must not prevent startup.
+The error names the file. Files left half created or half deleted by a crash must not prevent
+startup.
 """
 
 import random
@@ -78,7 +79,7 @@ def test_missing_file_is_reported(server, case, stop):
     if path.parent.name == "shards":  # unexpected entries in shards/ are an error too
         moved = server.data_dir.with_name("aside")
     shutil.move(path, moved)
-    for _ in range(2):  # the failure changes nothing
+    for _ in range(2):  # the second start must fail in the same way
         if path.is_relative_to(server.data_dir / "shards"):
             code, body = server.start().http("POST", "/collections/c/points/count", {})
             assert code == 500 and str(reported) in body["status"]["error"], body

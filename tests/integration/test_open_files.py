@@ -10,11 +10,11 @@ COLLECTION = {"vectors": {"size": 8, "distance": "Dot"}}
 
 
 @pytest.fixture
-def limited(binary, make_server, tmp_path):
-    """limited(N) -> a server, not yet started, that may have N open files."""
+def make_limited_server(binary, make_server, tmp_path):
+    """Returns a factory of unstarted servers whose hard open-file limit is `count`."""
 
     def make(count, *args):
-        script = tmp_path / "limited"
+        script = tmp_path / "make_limited_server"
         script.write_text(
             f'#!/bin/sh\nulimit -Sn {count // 2} && ulimit -Hn {count} && exec "{binary}" "$@"\n'
         )
@@ -26,12 +26,12 @@ def limited(binary, make_server, tmp_path):
     return make
 
 
-def open_files(server):
+def open_file_count(server):
     return len(os.listdir(f"/proc/{server.pid}/fd"))
 
 
-def test_collections_are_rejected_before_file_descriptors_run_out(limited):
-    server = limited(256).start()
+def test_collections_are_rejected_before_file_descriptors_run_out(make_limited_server):
+    server = make_limited_server(256).start()
     assert "256 files open" in server.log()
     rejected = None
     names = []
@@ -58,7 +58,7 @@ def test_collections_are_rejected_before_file_descriptors_run_out(limited):
             open_sockets.append(
                 socket.create_connection(("127.0.0.1", server.http_port), timeout=5)
             )
-        assert open_files(server) < 256
+        assert open_file_count(server) < 256
     finally:
         for sock in open_sockets:
             sock.close()
@@ -74,8 +74,8 @@ def test_collections_are_rejected_before_file_descriptors_run_out(limited):
         assert code == 200 and body["result"]["count"] == 1, body
 
 
-def test_the_soft_limit_is_raised_to_the_hard_one(limited):
-    server = limited(600).start()
+def test_the_soft_limit_is_raised_to_the_hard_one(make_limited_server):
+    server = make_limited_server(600).start()
     limits = pathlib.Path(f"/proc/{server.pid}/limits").read_text().splitlines()
     line = next(line for line in limits if line.startswith("Max open files"))
     assert line.split()[3:5] == ["600", "600"], line

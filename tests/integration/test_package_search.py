@@ -23,7 +23,7 @@ ROOT = pathlib.Path(__file__).resolve().parent.parent.parent
 def start(binary):
     """start(*arguments) -> the example's process.
 
-    Its dependencies are kept between test runs, but its data is not.
+    The example's dependencies are kept between test runs, but its data is not.
     """
     directory = ROOT / "build" / "package-search-test"
     shutil.rmtree(directory / "data", ignore_errors=True)
@@ -60,7 +60,7 @@ def fetch(url, body=None):
         return response.read().decode()
 
 
-def test_the_page_and_the_command_find_packages(start):
+def test_web_page_and_command_line_find_packages(start):
     page = start("--port", "0")
     for line in page.stdout:
         address = re.match(r"search at (\S+)", line)

@@ -8,7 +8,10 @@ import pytest
 
 @pytest.fixture(scope="module")
 def collection(shared_server):
-    """(path of 600 points with many tied distances, their ids by distance from the origin)."""
+    """Stores 600 points with many tied distances.
+
+    Returns their REST path, and their ids sorted by distance from the origin.
+    """
     path = "/collections/pages"
     settings = {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 3}
     assert shared_server.http("PUT", path, settings)[0] == 200

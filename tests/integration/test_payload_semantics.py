@@ -6,25 +6,25 @@ import uuid
 import grpc
 import pytest
 
-T = 1_800_000_000_000_000_000
+LARGE_INTEGER = 1_800_000_000_000_000_000
 INTEGERS = [
     -(2**63),
     -(2**63) + 1,
-    -T - 1,
-    -T,
+    -LARGE_INTEGER - 1,
+    -LARGE_INTEGER,
     0,
     2**53,
     2**53 + 1,
-    T,
-    T + 1,
-    T + 2,
+    LARGE_INTEGER,
+    LARGE_INTEGER + 1,
+    LARGE_INTEGER + 2,
     2**63 - 1,
     2**63,
     2**63 + 1,
     2**64 - 2,
     2**64 - 1,
 ]
-BOUNDS = {"gt": operator.gt, "gte": operator.ge, "lt": operator.lt, "lte": operator.le}
+RANGE_OPERATORS = {"gt": operator.gt, "gte": operator.ge, "lt": operator.lt, "lte": operator.le}
 
 
 class Collection:
@@ -56,7 +56,10 @@ class Collection:
         return [hit[field] for hit in self.call("/points/scroll", body | {"limit": 99})["points"]]
 
     def find(self, **predicate):
-        """Matching ids. The nested form reads payloads instead of columns, and must agree."""
+        """Returns the ids of the points whose `v` matches `predicate`.
+
+        Also checks the equivalent nested filter, which reads payloads instead of columns.
+        """
         condition = {"should": {"key": "v", **predicate}}
         ids = self.scroll(filter=condition)
         nested = {"must": {"nested": {"key": "items", "filter": condition}}}
@@ -78,8 +81,8 @@ class Collection:
 @pytest.mark.parametrize("index", [None, "integer"])
 def test_integers_are_exact_over_rest(shared_server, index):
     points = Collection(shared_server, INTEGERS, index)
-    for bound in [*INTEGERS, float(T), 2.0**63, 2.0**64, -0.5, 1e300, -1e300]:
-        for name, holds in BOUNDS.items():
+    for bound in [*INTEGERS, float(LARGE_INTEGER), 2.0**63, 2.0**64, -0.5, 1e300, -1e300]:
+        for name, holds in RANGE_OPERATORS.items():
             assert points.find(range={name: bound}) == [
                 i for i, value in enumerate(INTEGERS) if holds(value, bound)
             ], (name, bound)
@@ -93,8 +96,10 @@ def test_integers_are_exact_over_rest(shared_server, index):
         assert points.find(match={"except": [v for v in INTEGERS if v != value]}) == [i]
     assert points.facet() == [(value, 1) for value in INTEGERS]
     assert points.groups() == [(value, [i]) for i, value in enumerate(INTEGERS)]
-    points.call("/points/delete", {"filter": {"must": {"key": "v", "range": {"lte": T}}}})
-    assert points.scroll("order_value", order_by="v") == [v for v in INTEGERS if v > T]
+    points.call(
+        "/points/delete", {"filter": {"must": {"key": "v", "range": {"lte": LARGE_INTEGER}}}}
+    )
+    assert points.scroll("order_value", order_by="v") == [v for v in INTEGERS if v > LARGE_INTEGER]
 
 
 def test_integers_are_exact_over_grpc(shared_server, grpc_api):

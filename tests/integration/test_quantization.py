@@ -1,4 +1,4 @@
-"""Low-bit codes through the REST API: selecting, searching, restarting and changing them."""
+"""Binary and product quantization over REST: configuration, search, restart and changes."""
 
 import random
 import time
@@ -6,7 +6,7 @@ import time
 import pytest
 
 DIMENSION = 96
-COUNT = 1300  # An index needs 1,024 vectors to have codes.
+COUNT = 1300  # An index is quantized only once it has 1,024 vectors.
 PATH = "/collections/quantized"
 RANDOM = random.Random(1)
 ROWS = [[round(RANDOM.gauss(0, 1), 3) for _ in range(DIMENSION)] for _ in range(COUNT + 5)]
@@ -30,7 +30,7 @@ def search(server, query, **params):
 
 
 def estimation_error(server):
-    """Returns the mean error of scores that are not rescored, which reveals the codes in use."""
+    """Returns the mean score error without rescoring, which identifies the quantizer in use."""
     errors = []
     for query in QUERIES:
         for row, score in search(server, query, quantization={"rescore": False}).items():
@@ -38,7 +38,7 @@ def estimation_error(server):
     return sum(errors) / len(errors)
 
 
-def wait_for_error(server, low, high):
+def wait_for_estimation_error(server, low, high):
     deadline = time.monotonic() + 60
     while not low <= (error := estimation_error(server)) <= high:
         assert time.monotonic() < deadline, f"the error is {error}, not {low} to {high}"
@@ -59,7 +59,7 @@ def test_low_bit_codes_survive_a_restart_and_can_be_changed(server):
     assert call(server, "GET", "")["config"]["quantization_config"] == BINARY
     points = [{"id": i, "vector": ROWS[i], "payload": {"even": i % 2 == 0}} for i in range(COUNT)]
     call(server, "PUT", "/points", {"points": points})
-    wait_for_error(server, 3, 15)
+    wait_for_estimation_error(server, 3, 15)
     assert_finds_the_nearest(server)
     assert_finds_the_nearest(server, quantization={"oversampling": 4})
     assert_finds_the_nearest(server, quantization={"ignore": True, "rescore": False})
@@ -67,7 +67,7 @@ def test_low_bit_codes_survive_a_restart_and_can_be_changed(server):
     deleted = list(search(server, QUERIES[0]))
     call(server, "POST", "/points/delete", {"points": deleted})
     server.restart()
-    wait_for_error(server, 3, 15)
+    wait_for_estimation_error(server, 3, 15)
     assert_finds_the_nearest(server)
     assert not search(server, QUERIES[0]).keys() & deleted
 
@@ -77,7 +77,7 @@ def test_low_bit_codes_survive_a_restart_and_can_be_changed(server):
     ):
         call(server, "PATCH", "", {"quantization_config": config})
         assert call(server, "GET", "")["config"]["quantization_config"] == config
-        wait_for_error(server, low, high)
+        wait_for_estimation_error(server, low, high)
         assert_finds_the_nearest(server)
 
 
