@@ -22,18 +22,18 @@ constexpr Duration kServerUnreachableMax = std::chrono::seconds(60);
 
 // While in scope, prints a message and exits on SIGINT or SIGTERM. At most one instance may exist
 // at a time.
-class InterruptMessage {
+class ScopedInterruptHandler {
  public:
-  explicit InterruptMessage(const std::string& text) {
+  explicit ScopedInterruptHandler(const std::string& text) {
     size_ = std::min(text.size(), sizeof text_);
     std::memcpy(text_, text.data(), size_);
     for (const int signal : {SIGINT, SIGTERM}) std::signal(signal, HandleSignal);
   }
-  ~InterruptMessage() {
+  ~ScopedInterruptHandler() {
     for (const int signal : {SIGINT, SIGTERM}) std::signal(signal, SIG_DFL);
   }
-  InterruptMessage(const InterruptMessage&) = delete;
-  InterruptMessage& operator=(const InterruptMessage&) = delete;
+  ScopedInterruptHandler(const ScopedInterruptHandler&) = delete;
+  ScopedInterruptHandler& operator=(const ScopedInterruptHandler&) = delete;
 
  private:
   // Must be async-signal-safe.
@@ -46,8 +46,8 @@ class InterruptMessage {
   static size_t size_;
 };
 
-char InterruptMessage::text_[512];
-size_t InterruptMessage::size_ = 0;
+char ScopedInterruptHandler::text_[512];
+size_t ScopedInterruptHandler::size_ = 0;
 
 bool IsTransientError(const Status& status) {
   return status.code() == absl::StatusCode::kUnavailable ||
@@ -55,8 +55,8 @@ bool IsTransientError(const Status& status) {
 }
 
 std::string ProgressText(const ClusterOperation& operation, size_t remaining, size_t total) {
-  const char* what = total == 1 ? "replica" : "replicas";
-  return fmt::format("{}: {} of {} {} remaining", operation.description, remaining, total, what);
+  const char* noun = total == 1 ? "replica" : "replicas";
+  return fmt::format("{}: {} of {} {} remaining", operation.description, remaining, total, noun);
 }
 
 void PrintOutcome(const AdminOptions& options, const ClusterOperation& operation,
@@ -79,7 +79,7 @@ void PrintOutcome(const AdminOptions& options, const ClusterOperation& operation
 Status WaitUntilDone(const AdminOptions& options, const ClusterOperation& operation,
                      Client* client) {
   StatusLine line;
-  const InterruptMessage interrupt_message(
+  const ScopedInterruptHandler interrupt_handler(
       fmt::format("{}Stopped waiting. The operation continues in the background: {}.\nRun `vectron "
                   "admin status` to check its progress.\n",
                   line.is_terminal() ? "\n" : "", operation.description));

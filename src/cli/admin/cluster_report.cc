@@ -20,7 +20,7 @@ namespace {
 // The maximum number of unhealthy shards listed in the status overview.
 constexpr size_t kUnhealthyListedMax = 20;
 
-struct Entry {
+struct GroupWithHealth {
   const v1::GroupStatus* group;
   Health health;
 };
@@ -77,23 +77,24 @@ std::string RolesText(const v1::WorkerStatus& node) {
 std::string OrDash(const std::string& text) { return text.empty() ? "-" : text; }
 
 // Returns the shards stably sorted by condition, worst first.
-std::vector<Entry> ShardsOf(const v1::ClusterStatusResponse& status,
-                            const std::string& collection) {
-  std::vector<Entry> shards;
+std::vector<GroupWithHealth> ShardsOf(const v1::ClusterStatusResponse& status,
+                                      const std::string& collection) {
+  std::vector<GroupWithHealth> shards;
   for (const v1::GroupStatus& group : status.groups()) {
     if (group.collection().empty()) continue;
     if (!collection.empty() && group.collection() != collection) continue;
     shards.push_back({&group, HealthOf(group)});
   }
-  std::stable_sort(shards.begin(), shards.end(), [](const Entry& a, const Entry& b) {
-    return a.health.condition < b.health.condition;
-  });
+  std::stable_sort(shards.begin(), shards.end(),
+                   [](const GroupWithHealth& a, const GroupWithHealth& b) {
+                     return a.health.condition < b.health.condition;
+                   });
   return shards;
 }
 
-StatusOr<std::vector<Entry>> FindShards(const v1::ClusterStatusResponse& status,
-                                        const std::string& collection) {
-  std::vector<Entry> shards = ShardsOf(status, collection);
+StatusOr<std::vector<GroupWithHealth>> FindShards(const v1::ClusterStatusResponse& status,
+                                                  const std::string& collection) {
+  std::vector<GroupWithHealth> shards = ShardsOf(status, collection);
   if (shards.empty() && !collection.empty()) return CollectionNotFound(collection);
   return shards;
 }
@@ -107,11 +108,10 @@ std::map<uint64_t, uint64_t> CountLeaders(const v1::ClusterStatusResponse& statu
 }
 
 std::string UnhealthyShardsText(const v1::ClusterStatusResponse& status) {
-  const std::vector<Entry> shards = ShardsOf(status, "");
-  const auto count =
-      static_cast<size_t>(std::count_if(shards.begin(), shards.end(), [](const Entry& entry) {
-        return entry.health.condition != Condition::kHealthy;
-      }));
+  const std::vector<GroupWithHealth> shards = ShardsOf(status, "");
+  const auto count = static_cast<size_t>(std::count_if(
+      shards.begin(), shards.end(),
+      [](const GroupWithHealth& entry) { return entry.health.condition != Condition::kHealthy; }));
   if (count == 0) return {};
   std::string text = fmt::format("{} of {} shards {} not healthy:\n", count, shards.size(),
                                  count == 1 ? "is" : "are");
@@ -153,8 +153,8 @@ std::string NodesText(const v1::ClusterStatusResponse& status) {
   }
   std::string text = table.Render();
   if (removed > 0) {
-    text += fmt::format("not shown: {} that {} permanently removed\n", removed,
-                        removed == 1 ? "was" : "were");
+    text += fmt::format("not shown: {} {} permanently removed\n", removed,
+                        removed == 1 ? "node that was" : "nodes that were");
   }
   return text;
 }
@@ -176,7 +176,7 @@ std::string PlacementText(const v1::GroupStatus& group) {
   return text;
 }
 
-void WriteGroup(const Entry& entry, JsonWriter* json) {
+void WriteGroup(const GroupWithHealth& entry, JsonWriter* json) {
   const v1::GroupStatus& group = *entry.group;
   if (!group.collection().empty()) {
     json->Field("shard_id", uint64_t{group.shard_id()});
@@ -217,9 +217,9 @@ void WriteGroup(const Entry& entry, JsonWriter* json) {
   json->End();
 }
 
-void WriteShards(const std::vector<Entry>& shards, JsonWriter* json) {
+void WriteShards(const std::vector<GroupWithHealth>& shards, JsonWriter* json) {
   json->BeginArray("shards");
-  for (const Entry& entry : shards) {
+  for (const GroupWithHealth& entry : shards) {
     json->BeginElement();
     WriteGroup(entry, json);
     json->End();
@@ -326,11 +326,12 @@ Status CheckHealthy(const v1::ClusterStatusResponse& status) {
 
 StatusOr<std::string> ShardsText(const v1::ClusterStatusResponse& status,
                                  const std::string& collection) {
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<Entry> shards, FindShards(status, collection));
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<GroupWithHealth> shards,
+                           FindShards(status, collection));
   Table table({"SHARD", "COLLECTION", "RANGE", "EPOCH", "TERM", "CONDITION", "NODE", "REPLICA",
                "APPLIED", "LAG", "POINTS", "DISK"});
   std::string problems;
-  for (const Entry& entry : shards) {
+  for (const GroupWithHealth& entry : shards) {
     const v1::GroupStatus& group = *entry.group;
     if (!entry.health.text.empty()) {
       problems += fmt::format("{}: {}\n", NameOf(group), entry.health.text);
@@ -355,7 +356,8 @@ StatusOr<std::string> ShardsText(const v1::ClusterStatusResponse& status,
 
 StatusOr<std::string> ShardsJson(const v1::ClusterStatusResponse& status,
                                  const std::string& collection) {
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<Entry> shards, FindShards(status, collection));
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<GroupWithHealth> shards,
+                           FindShards(status, collection));
   JsonWriter json;
   WriteShards(shards, &json);
   return json.Finish();

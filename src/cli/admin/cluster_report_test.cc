@@ -15,7 +15,7 @@ using ::testing::Not;
 
 // Shard 16 is healthy, shard 17 has a failed replica, and shard 18 has no leader.
 v1::ClusterStatusResponse UnhealthyCluster() {
-  v1::ClusterStatusResponse status = Cluster({{2, 'm'}, {1, 'm'}, {3, 'j'}});
+  v1::ClusterStatusResponse status = MakeClusterStatus({{2, 'm'}, {1, 'm'}, {3, 'j'}});
   AddShard(16, "a", {{1, 'm'}, {2, 'm'}}, &status);
   v1::GroupStatus* degraded = AddShard(17, "a", {{2, 'm'}, {3, 'm'}}, &status);
   degraded->mutable_replicas(1)->set_live(false);
@@ -36,12 +36,12 @@ TEST(ClusterReportTest, StatusListsUnhealthyShardsFirst) {
   EXPECT_THAT(text, HasSubstr("placement group (cluster metadata): node 2 (leader, term 4), node "
                               "1, node 3 (joining)\n"));
 
-  v1::ClusterStatusResponse healthy = Cluster({{1, 'm'}});
+  v1::ClusterStatusResponse healthy = MakeClusterStatus({{1, 'm'}});
   AddShard(16, "a", {{1, 'm'}}, &healthy);
   healthy.mutable_workers(4)->set_state(v1::WORKER_STATE_REMOVED);
   const std::string healthy_text = StatusText(healthy);
   EXPECT_THAT(healthy_text, Not(HasSubstr("not healthy")));
-  EXPECT_THAT(healthy_text, HasSubstr("not shown: 1 that was permanently removed"));
+  EXPECT_THAT(healthy_text, HasSubstr("not shown: 1 node that was permanently removed"));
 }
 
 TEST(ClusterReportTest, ShardsListsEveryReplicaWorstFirst) {

@@ -16,7 +16,7 @@ namespace {
 
 using Outcomes = std::map<uint64_t, v1::CompactShardResponse>;  // by shard id
 
-// If the request fails as a whole, every replica is reported with its error.
+// If the RPC itself fails, the result lists every replica as failed with the RPC's error.
 v1::CompactShardResponse CompactShard(const AdminOptions& options, const v1::GroupStatus& shard,
                                       Client* client) {
   v1::CompactShardRequest request;

@@ -46,9 +46,9 @@ const char* OutcomeName(Outcome outcome) {
   return "unknown";
 }
 
-StatusOr<v1::VerifyShardResponse> Compare(const AdminOptions& options,
-                                          const std::string& collection, uint64_t shard,
-                                          Client* client) {
+StatusOr<v1::VerifyShardResponse> CallVerifyShard(const AdminOptions& options,
+                                                  const std::string& collection, uint64_t shard,
+                                                  Client* client) {
   v1::VerifyShardRequest request;
   request.set_collection(collection);
   request.set_shard_id(shard);
@@ -60,9 +60,9 @@ StatusOr<v1::VerifyShardResponse> Compare(const AdminOptions& options,
   return response;
 }
 
-size_t Count(const std::vector<ComparedShard>& shards, Outcome outcome) {
+size_t CountWithOutcome(const std::vector<ComparedShard>& shards, Outcome outcome) {
   return static_cast<size_t>(std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
-    return OutcomeOf(shard.replicas) == outcome;
+    return OutcomeOf(shard.response) == outcome;
   }));
 }
 
@@ -90,18 +90,18 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
     for (size_t i = 0; i < shards.size(); ++i) {
       line.Show(fmt::format("verifying shard {} of '{}' ({} of {} remaining)", shards[i].shard,
                             shards[i].collection, shards.size() - i, shards.size()));
-      auto comparison = Compare(options, shards[i].collection, shards[i].shard, &client);
+      auto comparison = CallVerifyShard(options, shards[i].collection, shards[i].shard, &client);
       // The collection was dropped after the status was fetched.
       if (ReasonOf(comparison.status()) == Reason::kCollectionNotFound) continue;
       if (comparison.ok()) {
-        shards[i].replicas = *std::move(comparison);
+        shards[i].response = *std::move(comparison);
       } else {
         shards[i].failure = comparison.status().ToString();
       }
     }
   }
   std::erase_if(shards, [](const auto& compared) {
-    return compared.replicas.replicas().empty() && compared.failure.empty();
+    return compared.response.replicas().empty() && compared.failure.empty();
   });
   fmt::print("{}", options.json ? ComparisonJson(shards) : ComparisonText(shards));
   return ComparisonResult(shards);
@@ -111,15 +111,15 @@ std::string ComparisonText(const std::vector<ComparedShard>& shards) {
   Table table({"SHARD", "COLLECTION", "LOG INDEX", "NODE", "POINTS", "CONTENT", "REPLICAS"});
   std::string failures;
   for (const ComparedShard& shard : shards) {
-    const char* outcome = OutcomeName(OutcomeOf(shard.replicas));
+    const char* outcome = OutcomeName(OutcomeOf(shard.response));
     if (!shard.failure.empty()) {
       failures +=
           fmt::format("shard {} of '{}': {}\n", shard.shard, shard.collection, shard.failure);
     }
-    for (const VerifiedReplica& replica : shard.replicas.replicas()) {
+    for (const VerifiedReplica& replica : shard.response.replicas()) {
       const bool failed = !replica.failure().empty();
       table.Add({std::to_string(shard.shard), shard.collection,
-                 std::to_string(shard.replicas.log_index()), std::to_string(replica.node_id()),
+                 std::to_string(shard.response.log_index()), std::to_string(replica.node_id()),
                  failed ? "-" : std::to_string(replica.point_count()),
                  failed ? "-" : replica.content_hash(), outcome});
       if (failed) {
@@ -138,11 +138,11 @@ std::string ComparisonJson(const std::vector<ComparedShard>& shards) {
     json.BeginElement();
     json.Field("shard_id", shard.shard);
     json.Field("collection", shard.collection);
-    json.Field("log_index", uint64_t{shard.replicas.log_index()});
-    json.Field("equal", shard.replicas.equal());
+    json.Field("log_index", uint64_t{shard.response.log_index()});
+    json.Field("equal", shard.response.equal());
     if (!shard.failure.empty()) json.Field("failure", shard.failure);
     json.BeginArray("replicas");
-    for (const VerifiedReplica& replica : shard.replicas.replicas()) {
+    for (const VerifiedReplica& replica : shard.response.replicas()) {
       json.BeginElement();
       json.Field("node_id", uint64_t{replica.node_id()});
       json.Field("replica_id", uint64_t{replica.replica_id()});
@@ -162,11 +162,11 @@ std::string ComparisonJson(const std::vector<ComparedShard>& shards) {
 }
 
 Status ComparisonResult(const std::vector<ComparedShard>& shards) {
-  if (const size_t count = Count(shards, Outcome::kDifferent); count > 0) {
+  if (const size_t count = CountWithOutcome(shards, Outcome::kDifferent); count > 0) {
     return Corruption(fmt::format("{} of {} shards have replicas that differ or are corrupt", count,
                                   shards.size()));
   }
-  if (const size_t count = Count(shards, Outcome::kIncomplete); count > 0) {
+  if (const size_t count = CountWithOutcome(shards, Outcome::kIncomplete); count > 0) {
     return MakeError(Reason::kUnavailable,
                      fmt::format("{} of {} shards have replicas that could not be verified", count,
                                  shards.size()));

@@ -13,8 +13,8 @@ namespace vectron::cli {
 struct ComparedShard {
   std::string collection;
   uint64_t shard = 0;
-  v1::VerifyShardResponse replicas;
-  std::string failure = {};  // set if the whole comparison failed
+  v1::VerifyShardResponse response;
+  std::string failure = {};  // set if the VerifyShard RPC itself failed
 };
 
 // `vectron admin verify`: compares the replicas of each shard in turn, shows progress on a terminal

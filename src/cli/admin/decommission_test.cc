@@ -8,7 +8,7 @@ namespace vectron::cli {
 namespace {
 
 TEST(DecommissionTest, SelectsPodsByOrdinal) {
-  v1::ClusterStatusResponse status = Cluster({{1, 'm'}});
+  v1::ClusterStatusResponse status = MakeClusterStatus({{1, 'm'}});
   int index = 0;
   for (const char* address : {"db-0.p:1", "db-10.p:1", "db-2:1", "db-3-4.p:1", "db-1.p:1"}) {
     status.mutable_workers(index++)->set_internal_address(address);
@@ -21,7 +21,7 @@ TEST(DecommissionTest, SelectsPodsByOrdinal) {
 }
 
 TEST(DecommissionTest, RequiresEnoughLiveNodesForEveryReplica) {
-  v1::ClusterStatusResponse status = Cluster({{1, 'm'}});
+  v1::ClusterStatusResponse status = MakeClusterStatus({{1, 'm'}});
   AddShard(16, "c", {{3, 'm'}, {4, 'm'}, {5, 'm'}}, &status);
   EXPECT_TRUE(PlanDecommission({{4, 5}, ""}, status).ok());
   EXPECT_FALSE(PlanDecommission({{3, 4, 5}, ""}, status).ok());

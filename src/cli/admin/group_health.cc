@@ -7,7 +7,7 @@
 namespace vectron::cli {
 namespace {
 
-void Add(Condition condition, const std::string& text, Health* health) {
+void AddProblem(Condition condition, const std::string& text, Health* health) {
   health->condition = std::min(health->condition, condition);
   if (!health->text.empty()) health->text += "; ";
   health->text += text;
@@ -17,28 +17,30 @@ void Add(Condition condition, const std::string& text, Health* health) {
 
 Health HealthOf(const v1::GroupStatus& group) {
   Health health;
-  if (!group.has_leader_node_id()) Add(Condition::kNoLeader, "has no leader", &health);
+  if (!group.has_leader_node_id()) AddProblem(Condition::kNoLeader, "has no leader", &health);
   uint32_t count = 0;
   for (const v1::GroupStatus::Replica& replica : group.replicas()) {
     const uint64_t node = replica.node_id();
     if (!replica.failure().empty()) {
-      Add(Condition::kDegraded,
-          fmt::format("the replica on node {} cannot serve: {}", node, replica.failure()), &health);
+      AddProblem(Condition::kDegraded,
+                 fmt::format("the replica on node {} cannot serve: {}", node, replica.failure()),
+                 &health);
     } else if (!replica.live()) {
-      Add(Condition::kDegraded, fmt::format("node {} is unreachable", node), &health);
+      AddProblem(Condition::kDegraded, fmt::format("node {} is unreachable", node), &health);
     }
     if (replica.state() == v1::MEMBER_STATE_JOINING) {
-      Add(Condition::kChanging, fmt::format("adding a replica on node {}", node), &health);
+      AddProblem(Condition::kChanging, fmt::format("adding a replica on node {}", node), &health);
     } else if (replica.state() == v1::MEMBER_STATE_LEAVING) {
-      Add(Condition::kChanging, fmt::format("removing the replica on node {}", node), &health);
+      AddProblem(Condition::kChanging, fmt::format("removing the replica on node {}", node),
+                 &health);
     }
     count += replica.state() == v1::MEMBER_STATE_LEAVING ? 0 : 1;
   }
   if (!group.blocked_reason().empty()) {
-    Add(Condition::kWaiting, group.blocked_reason(), &health);
+    AddProblem(Condition::kWaiting, group.blocked_reason(), &health);
   } else if (!group.collection().empty() && count != group.replica_count()) {
-    Add(Condition::kChanging, fmt::format("has {} of {} replicas", count, group.replica_count()),
-        &health);
+    AddProblem(Condition::kChanging,
+               fmt::format("has {} of {} replicas", count, group.replica_count()), &health);
   }
   return health;
 }

@@ -28,7 +28,7 @@ bool HasOnlyFullMembers(const v1::GroupStatus& group) {
 
 Status Superseded(const std::string& message) { return MakeError(Reason::kUnavailable, message); }
 
-void Add(const v1::GroupStatus& group, size_t replicas, OperationProgress* progress) {
+void AddReplicasLeft(const v1::GroupStatus& group, size_t replicas, OperationProgress* progress) {
   if (replicas == 0) return;
   progress->replicas_left += replicas;
   if (!progress->blocked_reason.empty() || group.blocked_reason().empty()) return;
@@ -55,7 +55,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::MoveReplica& change,
         "the move of {} was superseded: node {} failed, or another change was requested",
         NameOf(*group), change.to_node_id()));
   }
-  Add(*group, 1, &progress);
+  AddReplicasLeft(*group, 1, &progress);
   return progress;
 }
 
@@ -63,7 +63,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::RecoverShard& change,
                                        const v1::ClusterStatusResponse& status) {
   VECTRON_ASSIGN_OR_RETURN(const v1::GroupStatus* group, FindShard(status, change.shard_id()));
   OperationProgress progress;
-  Add(*group, group->has_leader_node_id() ? 0 : 1, &progress);
+  AddReplicasLeft(*group, group->has_leader_node_id() ? 0 : 1, &progress);
   return progress;
 }
 
@@ -78,7 +78,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::DrainNode& change,
   }
   OperationProgress progress;
   for (const v1::GroupStatus& group : status.groups()) {
-    Add(group, ReplicaOn(group, change.node_id()) == nullptr ? 0 : 1, &progress);
+    AddReplicasLeft(group, ReplicaOn(group, change.node_id()) == nullptr ? 0 : 1, &progress);
   }
   return progress;
 }
@@ -102,7 +102,8 @@ StatusOr<OperationProgress> ProgressOf(const v1::SetReplicationFactor& change,
       leaving_count += replica.state() == v1::MEMBER_STATE_LEAVING ? 1 : 0;
     }
     const size_t desired = group.replica_count();
-    Add(group, std::max(desired, members) - std::min(desired, members) + leaving_count, &progress);
+    AddReplicasLeft(group, std::max(desired, members) - std::min(desired, members) + leaving_count,
+                    &progress);
   }
   if (!exists) return CollectionNotFound(change.collection());
   return progress;
@@ -118,7 +119,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::AddPlacementMember& change,
                     change.node_id()));
   }
   OperationProgress progress;
-  Add(placement, replica->state() == v1::MEMBER_STATE_MEMBER ? 0 : 1, &progress);
+  AddReplicasLeft(placement, replica->state() == v1::MEMBER_STATE_MEMBER ? 0 : 1, &progress);
   return progress;
 }
 
@@ -130,7 +131,7 @@ StatusOr<OperationProgress> ProgressOf(const v1::RemovePlacementMember& change,
     return Superseded(
         fmt::format("node {} was added to the placement group again", change.node_id()));
   }
-  Add(placement, replica == nullptr ? 0 : 1, &progress);
+  AddReplicasLeft(placement, replica == nullptr ? 0 : 1, &progress);
   return progress;
 }
 

@@ -24,7 +24,7 @@ TEST(OperationProgressTest, MoveCompletesWhenTargetIsMemberAndSourceIsRemoved) {
   change.mutable_move_replica()->set_to_node_id(4);
   EXPECT_TRUE(IsLongRunning(change));
 
-  v1::ClusterStatusResponse status = Cluster({{1, 'm'}, {2, 'm'}, {3, 'm'}});
+  v1::ClusterStatusResponse status = MakeClusterStatus({{1, 'm'}, {2, 'm'}, {3, 'm'}});
   AddShard(16, "c", {{1, 'l'}, {2, 'm'}, {3, 'm'}, {4, 'j'}}, &status)
       ->set_blocked_reason("waiting for node 4");
   const auto progress = GetOperationProgress(change, status);
@@ -32,22 +32,22 @@ TEST(OperationProgressTest, MoveCompletesWhenTargetIsMemberAndSourceIsRemoved) {
   EXPECT_EQ(progress->replicas_left, 1u);
   EXPECT_EQ(progress->blocked_reason, "shard 16 of 'c': waiting for node 4");
 
-  status = Cluster({{1, 'm'}});
+  status = MakeClusterStatus({{1, 'm'}});
   AddShard(16, "c", {{2, 'm'}, {3, 'm'}, {4, 'm'}}, &status);
   EXPECT_EQ(GetOperationProgress(change, status)->replicas_left, 0u);
 
   // Node 4 died, so the replica went to node 5 instead.
-  status = Cluster({{1, 'm'}});
+  status = MakeClusterStatus({{1, 'm'}});
   AddShard(16, "c", {{2, 'm'}, {3, 'm'}, {5, 'm'}}, &status);
   EXPECT_THAT(MessageOf(GetOperationProgress(change, status)), HasSubstr("node 4 failed"));
-  EXPECT_THAT(MessageOf(GetOperationProgress(change, Cluster({{1, 'm'}}))),
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}}))),
               HasSubstr("was dropped"));
 }
 
 TEST(OperationProgressTest, DrainCompletesWhenNodeHasNoReplicas) {
   v1::ChangeClusterRequest change;
   change.mutable_drain_node()->set_node_id(2);
-  v1::ClusterStatusResponse status = Cluster({{1, 'm'}, {2, 'l'}, {3, 'j'}});
+  v1::ClusterStatusResponse status = MakeClusterStatus({{1, 'm'}, {2, 'l'}, {3, 'j'}});
   AddShard(16, "c", {{1, 'm'}, {2, 'm'}}, &status);
   AddShard(17, "c", {{1, 'm'}, {3, 'm'}}, &status);
   status.mutable_workers(1)->set_state(v1::WORKER_STATE_DRAINING);
@@ -55,7 +55,7 @@ TEST(OperationProgressTest, DrainCompletesWhenNodeHasNoReplicas) {
   status.mutable_workers(1)->set_state(v1::WORKER_STATE_UP);
   EXPECT_THAT(MessageOf(GetOperationProgress(change, status)), HasSubstr("undrain"));
 
-  status = Cluster({{1, 'm'}});
+  status = MakeClusterStatus({{1, 'm'}});
   AddShard(17, "c", {{1, 'm'}, {3, 'm'}}, &status);
   status.mutable_workers(1)->set_state(v1::WORKER_STATE_DRAINING);
   EXPECT_EQ(GetOperationProgress(change, status)->replicas_left, 0u);
@@ -65,7 +65,7 @@ TEST(OperationProgressTest, ReplicationChangeCountsReplicasToAddAndRemove) {
   v1::ChangeClusterRequest change;
   change.mutable_set_replication_factor()->set_collection("c");
   change.mutable_set_replication_factor()->set_replication_factor(3);
-  v1::ClusterStatusResponse status = Cluster({{1, 'm'}});
+  v1::ClusterStatusResponse status = MakeClusterStatus({{1, 'm'}});
   AddShard(16, "c", {{1, 'm'}}, &status)->set_replica_count(3);
   AddShard(17, "c", {{1, 'm'}, {2, 'j'}, {3, 'j'}}, &status)->set_replica_count(3);
   AddShard(18, "c", {{1, 'm'}, {2, 'm'}, {3, 'm'}}, &status)->set_replica_count(3);
@@ -75,25 +75,28 @@ TEST(OperationProgressTest, ReplicationChangeCountsReplicasToAddAndRemove) {
   change.mutable_set_replication_factor()->set_replication_factor(1);
   EXPECT_THAT(MessageOf(GetOperationProgress(change, status)),
               HasSubstr("replication factor of collection 'c' to 3"));
-  status = Cluster({{1, 'm'}});
+  status = MakeClusterStatus({{1, 'm'}});
   AddShard(16, "c", {{1, 'm'}, {2, 'm'}, {3, 'm'}}, &status)->set_replica_count(1);
   AddShard(17, "c", {{1, 'm'}, {2, 'l'}, {3, 'l'}}, &status)->set_replica_count(1);
   EXPECT_EQ(GetOperationProgress(change, status)->replicas_left, 4u);
-  EXPECT_EQ(ReasonOf(GetOperationProgress(change, Cluster({{1, 'm'}})).status()),
+  EXPECT_EQ(ReasonOf(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}})).status()),
             Reason::kCollectionNotFound);
 }
 
 TEST(OperationProgressTest, TracksPlacementMembershipChanges) {
   v1::ChangeClusterRequest change;
   change.mutable_add_placement_member()->set_node_id(2);
-  EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'j'}}))->replicas_left, 1u);
-  EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'm'}}))->replicas_left, 0u);
-  EXPECT_THAT(MessageOf(GetOperationProgress(change, Cluster({{1, 'm'}}))),
+  EXPECT_EQ(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}, {2, 'j'}}))->replicas_left,
+            1u);
+  EXPECT_EQ(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}, {2, 'm'}}))->replicas_left,
+            0u);
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}}))),
               HasSubstr("removed from the placement group"));
   change.mutable_remove_placement_member()->set_node_id(2);
-  EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'l'}}))->replicas_left, 1u);
-  EXPECT_EQ(GetOperationProgress(change, Cluster({{1, 'm'}}))->replicas_left, 0u);
-  EXPECT_THAT(MessageOf(GetOperationProgress(change, Cluster({{1, 'm'}, {2, 'm'}}))),
+  EXPECT_EQ(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}, {2, 'l'}}))->replicas_left,
+            1u);
+  EXPECT_EQ(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}}))->replicas_left, 0u);
+  EXPECT_THAT(MessageOf(GetOperationProgress(change, MakeClusterStatus({{1, 'm'}, {2, 'm'}}))),
               HasSubstr("again"));
   // An old server does not report groups.
   EXPECT_EQ(ReasonOf(GetOperationProgress(change, {}).status()), Reason::kUnsupported);

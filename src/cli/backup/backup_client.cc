@@ -16,7 +16,8 @@ BackupClient::Options WithCompleteUrl(BackupClient::Options options) {
 
 }  // namespace
 
-// The timeout lets the node finish retrying an unreachable target and report why.
+// The stall timeout is long enough for the node to finish retrying an unreachable backup target and
+// to return that error.
 BackupClient::BackupClient(const Options& options)
     : options_(WithCompleteUrl(options)),
       http_({.ca_file = options.ca_cert,

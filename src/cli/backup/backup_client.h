@@ -15,7 +15,7 @@ namespace vectron::cli {
 class BackupClient {
  public:
   struct Options {
-    std::string url;  // Empty selects this machine, with TLS if `ca_cert` is set.
+    std::string url;  // Empty means localhost:6333, with TLS if `ca_cert` is set.
     std::string api_key;
     std::string ca_cert;
     std::string tls_server_name;

@@ -40,23 +40,27 @@ struct BackupArguments {
 };
 
 // These accessors throw simdjson_error if a response lacks the member.
-uint64_t Number(Json object, const char* key) { return object[key].get_uint64(); }
-std::string Size(Json object, const char* key) { return HumanBytes(object[key].get_double()); }
-
-std::string Progress(Json job) {
-  return fmt::format("{} of {}, {} of {} shards", Size(job, "done_bytes"), Size(job, "total_bytes"),
-                     Number(job, "done_shards"), Number(job, "total_shards"));
+uint64_t NumberMember(Json object, const char* key) { return object[key].get_uint64(); }
+std::string FormatSizeMember(Json object, const char* key) {
+  return HumanBytes(object[key].get_double());
 }
 
-std::string Summary(Json job) {
+std::string JobProgressText(Json job) {
+  return fmt::format("{} of {}, {} of {} shards", FormatSizeMember(job, "done_bytes"),
+                     FormatSizeMember(job, "total_bytes"), NumberMember(job, "done_shards"),
+                     NumberMember(job, "total_shards"));
+}
+
+std::string JobSummaryText(Json job) {
   const std::string kind = TextMember(job, "kind");
   const std::string backup =
       fmt::format("backup {} in target {}", TextMember(job, "backup"), TextMember(job, "target"));
   if (kind == "create") {
     return fmt::format("Created {}: {}, of which the target already had {}.", backup,
-                       Size(job, "total_bytes"), Size(job, "reused_bytes"));
+                       FormatSizeMember(job, "total_bytes"), FormatSizeMember(job, "reused_bytes"));
   }
-  if (kind == "verify") return fmt::format("Verified {}: {}.", backup, Size(job, "total_bytes"));
+  if (kind == "verify")
+    return fmt::format("Verified {}: {}.", backup, FormatSizeMember(job, "total_bytes"));
   if (kind == "delete") return fmt::format("Deleted {}.", backup);
   std::vector<std::string_view> names;
   for (const Json name : job["collections"]) names.push_back(name.get_string());
@@ -66,15 +70,16 @@ std::string Summary(Json job) {
 StatusOr<Json> AwaitJob(BackupClient* client, const std::string& id) {
   using std::chrono::milliseconds;
   StatusLine line;
-  for (milliseconds pause{10};; pause = std::min(2 * pause, milliseconds(500))) {
+  for (milliseconds backoff{10};; backoff = std::min(2 * backoff, milliseconds(500))) {
     const StatusOr<Json> job = client->Call("GET", "/backup-jobs/" + net::PercentEncode(id));
     if (ReasonOf(job.status()) != Reason::kRateLimited) {
-      if (!job.ok()) return Annotate(job.status(), fmt::format("lost track of job {}", id));
+      if (!job.ok())
+        return Annotate(job.status(), fmt::format("cannot get the status of job {}", id));
       const std::string state = TextMember(*job, "state");
       if (state == "succeeded" || state == "failed") return job;
-      line.Show(Progress(*job), TextMember(*job, "phase"));
+      line.Show(JobProgressText(*job), TextMember(*job, "phase"));
     }
-    SleepUntil(SystemClock().Now() + pause);
+    SleepUntil(SystemClock().Now() + backoff);
   }
 }
 
@@ -96,7 +101,7 @@ Status RunJob(const BackupArguments& arguments, const std::string& method, const
   if (TextMember(job, "state") == "failed") {
     return MakeError(ReasonFromName(TextMember(job, "reason")), TextMember(job, "error"));
   }
-  if (!arguments.json) fmt::print("{}\n", Summary(job));
+  if (!arguments.json) fmt::print("{}\n", JobSummaryText(job));
   return OkStatus();
 }
 
@@ -144,13 +149,13 @@ Status ListBackups(const BackupArguments& arguments) {
     std::vector<std::string> contents;
     for (const Json collection : backup["collections"]) {
       contents.push_back(fmt::format("{} ({} points)", TextMember(collection, "name"),
-                                     Number(collection, "points_count")));
+                                     NumberMember(collection, "points_count")));
     }
     if (const std::string error = TextMember(backup, "error"); !error.empty()) {
       contents.push_back("unreadable: " + error);
     }
     table.Add({TextMember(backup, "name"), TextMember(backup, "created_at"),
-               TextMember(backup, "label"), Size(backup, "size_bytes"),
+               TextMember(backup, "label"), FormatSizeMember(backup, "size_bytes"),
                fmt::format("{}", fmt::join(contents, ", "))});
   }
   fmt::print("{}", arguments.json ? simdjson::minify(backups) + "\n" : table.Render());
@@ -163,7 +168,7 @@ Status ListBackupJobs(const BackupArguments& arguments) {
   Table table({"JOB", "KIND", "TARGET", "BACKUP", "STATE", "PROGRESS", "ERROR"});
   for (const Json job : jobs.get_array()) {
     table.Add({TextMember(job, "id"), TextMember(job, "kind"), TextMember(job, "target"),
-               TextMember(job, "backup"), TextMember(job, "state"), Progress(job),
+               TextMember(job, "backup"), TextMember(job, "state"), JobProgressText(job),
                TextMember(job, "error")});
   }
   fmt::print("{}", arguments.json ? simdjson::minify(jobs) + "\n" : table.Render());
@@ -216,7 +221,9 @@ class BackupCommands {
 
   CLI::App* AddForTarget(const char* name, const char* description, Run run) const {
     CLI::App* command = Add(name, description, run);
-    command->add_option("--target", arguments_->target, "a name from the node's --backup-target")
+    command
+        ->add_option("--target", arguments_->target,
+                     "name of a target defined by the node's --backup-target")
         ->capture_default_str();
     return command;
   }
@@ -244,9 +251,12 @@ void AddBackupCommand(CLI::App* app, int* exit_code) {
   BackupArguments& arguments = commands.arguments();
 
   CLI::App* create = commands.AddJob("create", "Create a backup", CreateBackup);
-  create->add_option("--collection", arguments.collections, "repeatable; the default is all")
+  create
+      ->add_option("--collection", arguments.collections,
+                   "collection to back up; may be repeated; the default is all")
       ->allow_extra_args(false);
-  create->add_option("--label", arguments.label, "groups the backups that --keep counts");
+  create->add_option("--label", arguments.label,
+                     "a label; --keep applies to backups with the same one");
   create->add_option("--keep", arguments.keep_count,
                      "on success, delete all but this many backups with the same --label");
   commands.AddForTarget("list", "List the complete backups in a target", ListBackups);

@@ -28,7 +28,7 @@ inline void FillGroup(const Replicas& replicas, v1::GroupStatus* group) {
 }
 
 // A status with five live nodes and the given placement group.
-inline v1::ClusterStatusResponse Cluster(const Replicas& placement) {
+inline v1::ClusterStatusResponse MakeClusterStatus(const Replicas& placement) {
   v1::ClusterStatusResponse status;
   status.set_cluster_id("test");
   status.set_map_version(9);
