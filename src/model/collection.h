@@ -85,8 +85,8 @@ struct VectorConfig {
   VectorKind kind = VectorKind::kDense;
   // Sparse vectors only. Weights each query value by the inverse document frequency of its index.
   bool idf_weighting = false;
-  // Dense vectors only. Keeps the values in a memory-mapped file instead of in memory. Not
-  // supported for kMulti.
+  // Dense vectors only. Keeps only quantized codes in memory, and reads the full vectors from the
+  // store when needed (ADR 70). Not supported for kMulti.
   bool on_disk = false;
   Datatype datatype = Datatype::kFloat32;
   // The cluster map version that added the vector to an existing collection, or 0. Set by the

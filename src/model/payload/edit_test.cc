@@ -21,7 +21,7 @@ std::string Merge(std::string_view payload, std::string_view path,
   return merged.value_or("");
 }
 
-TEST(PayloadEditTest, PathsNeedMemoryOnlyAsFarAsThePayloadReaches) {
+TEST(PayloadEditTest, UnmatchedPathStepsUseNoMemory) {
   const auto remove = [](size_t path_count, size_t step_count) {
     std::vector<PayloadPath> paths(path_count);
     for (size_t i = 0; i < path_count; ++i) {
@@ -89,7 +89,7 @@ TEST(PayloadEditTest, LimitsSizeOfMergeIntoEveryElement) {
   }
 }
 
-std::vector<PayloadPath> Paths(const std::vector<std::string>& texts) {
+std::vector<PayloadPath> ParsePaths(const std::vector<std::string>& texts) {
   std::vector<PayloadPath> paths;
   for (const std::string& text : texts) paths.push_back(*PayloadPath::Parse(text));
   return paths;
@@ -102,7 +102,7 @@ constexpr std::string_view kCountry =
 TEST(PayloadEditTest, RemovesValuesAtPaths) {
   const auto remove = [](const std::vector<std::string>& paths,
                          std::string_view payload = kCountry) {
-    return *RemoveFromPayload(payload, Paths(paths));
+    return *RemoveFromPayload(payload, ParsePaths(paths));
   };
   EXPECT_EQ(
       remove({"cities[].name", "d", "\"a.b\".c", "nothing.there"}),
@@ -119,7 +119,7 @@ TEST(PayloadEditTest, RemovesValuesAtPaths) {
 TEST(PayloadEditTest, SelectsValuesAtPaths) {
   const auto select = [](const std::vector<std::string>& paths,
                          std::string_view payload = kCountry) {
-    return *SelectFromPayload(payload, Paths(paths));
+    return *SelectFromPayload(payload, ParsePaths(paths));
   };
   EXPECT_EQ(select({"cities[].name", "d", "\"a.b\""}),
             R"({"cities": [{"name":"Berlin"},{"name":"Munich"},7],"a.b": {"c": 1},"d" : null})");
@@ -131,14 +131,14 @@ TEST(PayloadEditTest, SelectsValuesAtPaths) {
             R"({"a":[{"b":1},{"b":3,"d":4},{}]})");
 }
 
-// A shard can do nothing else while it matches paths against a payload.
+// This must be fast, because it blocks the shard's apply thread.
 TEST(PayloadEditTest, HandlesManyPathsInLargePayloadQuickly) {
   std::vector<std::string> paths;
   for (int i = 0; i < 10'000; ++i) paths.push_back(fmt::format("x{}.y", i));
   std::string payload = "{";
   for (int i = 0; i < 100'000; ++i) payload += fmt::format("\"k{}\":0,", i);
   payload += "\"x7\":{\"y\":1}}";
-  const std::vector<PayloadPath> parsed = Paths(paths);
+  const std::vector<PayloadPath> parsed = ParsePaths(paths);
   const std::clock_t begin = std::clock();
   EXPECT_TRUE(RemoveFromPayload(payload, parsed)->ends_with("\"x7\":{}}"));
   EXPECT_EQ(*SelectFromPayload(payload, parsed), R"({"x7":{"y":1}})");

@@ -37,7 +37,8 @@ class FilterCompiler {
  private:
   using Bound = model::Range::Bound;
 
-  // A place in the filter, named as in the REST API. It is formatted only on error.
+  // A location in the filter for error messages, such as "filter.must[0].key", using the REST API's
+  // names. It is formatted only on error.
   struct Location {
     const Location* parent = nullptr;
     std::string_view name;
@@ -48,15 +49,16 @@ class FilterCompiler {
     std::string text = at.parent == nullptr ? "" : Format(*at.parent) + ".";
     text.append(at.name);
     const auto& singles = source_.single_conditions;
-    const bool is_listed = at.index >= 0 && std::count(singles.begin(), singles.end(), text) == 0;
-    return is_listed ? fmt::format("{}[{}]", text, at.index) : text;
+    const bool has_list_index =
+        at.index >= 0 && std::count(singles.begin(), singles.end(), text) == 0;
+    return has_list_index ? fmt::format("{}[{}]", text, at.index) : text;
   }
   Status InvalidAt(const Location& at, std::string_view what) const {
     return InvalidArgument(fmt::format("{}: {}", Format(at), what));
   }
 
   Status SetOptions(const model::IndexOptions& options) {
-    // "a" and "a[]" name the same index.
+    // Each index can appear twice, as "a" and as "a[]".
     if (options.text_fields_size() > static_cast<int>(2 * kPayloadIndexesMax)) {
       return MakeError(Reason::kLimitExceeded, "filter: too many index options");
     }
@@ -98,18 +100,18 @@ class FilterCompiler {
       case model::Condition::kFilter:
         return CompileClauses(in.filter(), at, &out->body.emplace<Filter>());
       case model::Condition::kHasId:
-        VECTRON_RETURN_IF_ERROR(RequirePoint(at, "has_id"));
+        VECTRON_RETURN_IF_ERROR(RejectIfNested(at, "has_id"));
         return CompileIds(in.has_id(), {&at, "has_id"}, &out->body.emplace<HasId>());
       case model::Condition::kHasVector:
         out->body = HasVector{in.has_vector()};
-        return RequirePoint(at, "has_vector");
+        return RejectIfNested(at, "has_vector");
       case model::Condition::kHasIdSet:
         if (in.has_id_set().empty())
           return InvalidAt({&at, "has_id_set"}, "the id set name is empty");
         out->body = HasIdSet{in.has_id_set()};
-        return RequirePoint(at, "has_id_set");
+        return RejectIfNested(at, "has_id_set");
       case model::Condition::kSlice:
-        VECTRON_RETURN_IF_ERROR(RequirePoint(at, "slice"));
+        VECTRON_RETURN_IF_ERROR(RejectIfNested(at, "slice"));
         out->body = Slice{in.slice().total(), in.slice().index()};
         return CheckSlice(in.slice(), {&at, "slice"});
       case model::Condition::BODY_NOT_SET:
@@ -118,8 +120,9 @@ class FilterCompiler {
     return InvalidArgument("a condition of the filter is empty");
   }
 
-  // A nested object is not a point, so the negation of these conditions would match everything.
-  Status RequirePoint(const Location& at, std::string_view name) const {
+  // Rejects a point-level condition, such as has_id, inside `nested`. It could never match a nested
+  // object, so its negation would match everything.
+  Status RejectIfNested(const Location& at, std::string_view name) const {
     if (outer_path_.empty()) return OkStatus();
     return InvalidAt(
         at, fmt::format("'{}' applies to points, not to nested objects; move it outside 'nested'",
@@ -242,7 +245,8 @@ class FilterCompiler {
 
   static void Tokenize(MatchText* match) {
     using Role = TextAnalyzer::Role;
-    // The same as the word tokenizer, except that a sentence without spaces is not one token.
+    // The multilingual tokenizer acts like the word tokenizer, but also splits text in languages
+    // that are written without spaces.
     static const auto kDefaultAnalyzer =
         std::make_shared<const TextAnalyzer>(TextAnalysis{.tokenizer = Tokenizer::kMultilingual});
     if (!match->has_index) match->analyzer = kDefaultAnalyzer;
@@ -260,7 +264,8 @@ class FilterCompiler {
     };
     const bool is_phrase = match->kind == MatchText::Kind::kPhrase;
     if (is_phrase) match->phrase = tokens_as(Role::kPhrase);
-    // A multilingual phrase consists of characters, which are not among the stored tokens.
+    // The multilingual tokenizer splits a phrase into single characters, which are not indexed, so
+    // `tokens` needs a separate tokenization.
     const bool is_multilingual = analyzer.analysis().tokenizer == Tokenizer::kMultilingual;
     match->tokens = is_phrase && !is_multilingual ? match->phrase : tokens_as(Role::kQuery);
   }
@@ -391,7 +396,7 @@ class FilterCompiler {
   }
 
   const FilterSource& source_;
-  size_t value_count_ = 0;  // Listed values and tokens.
+  size_t value_count_ = 0;  // Running total of list values and text tokens.
   StringSet uuid_fields_;
   StringMap<std::shared_ptr<const TextAnalyzer>> analyzers_;  // Keyed by field path.
   std::string outer_path_;  // For example, "a[]." inside a Nested condition on "a".
@@ -443,7 +448,7 @@ StatusOr<Filter> CompileFilter(const FilterRef& filter, const FilterSource& sour
   if (filter.empty()) return Filter();
   const FilterRef::Shape shape = filter.shape();
   VECTRON_RETURN_IF_ERROR(CheckFilterShape(shape));
-  if (!source.is_charged) {
+  if (!source.work_already_charged) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(filter.ByteSize() * work::kParsedByte +
                                              shape.condition_count * work::kRecord +
                                              shape.value_count * work::kLookup));

@@ -54,7 +54,8 @@ struct MatchValues {
   std::vector<std::string> strings;  // `strings` and `integers` are sorted.
   std::vector<ExactNumber> integers;
   std::optional<bool> boolean;  // kAny only.
-  // The field has a uuid index: all spellings of a UUID are equal, and `strings` are canonical.
+  // True if the field has a uuid index. All spellings of a UUID then compare equal, and `strings`
+  // holds the canonical forms.
   bool compares_uuids = false;
 
   bool HasString(std::string_view text) const;
@@ -180,14 +181,16 @@ Status CheckFilterShape(const FilterRef::Shape& shape);
 // Extra input to CompileFilter for a message that was converted from JSON.
 struct FilterSource {
   FilterVersion version = FilterVersion::kCurrent;
-  bool is_charged = false;  // The work for its bytes, conditions and values is already charged.
-  // The clauses that had one condition instead of an array. Error locations omit their index.
+  bool work_already_charged = false;  // Whether parsing already counted toward the budget.
+  // Locations of the clauses that the JSON gave as a single condition instead of an array. Error
+  // messages omit "[0]" for them.
   std::vector<std::string> single_conditions = {};
 };
 
 // Validates an untrusted filter and prepares it for evaluation. Fails with LIMIT_EXCEEDED, or with
-// INVALID_ARGUMENT and the location of the error. The work that it charges to this thread's budget
-// is part of the shard command format.
+// INVALID_ARGUMENT and the location of the error. The amount of work that it charges to this
+// thread's budget (base/budget.h) can make a replicated write fail, so changing the amount requires
+// a new shard command format.
 StatusOr<Filter> CompileFilter(const FilterRef& filter, const FilterSource& source = {});
 
 // Parses the path of a nested condition. "a" means "a[]".
@@ -204,8 +207,8 @@ class IdSets {
 Status IdSetNotFound(std::string_view name);
 bool IsIdSetNotFound(const Status& status);
 
-// Calls visit(condition, prefix) for each condition, where `prefix` is the path of the enclosing
-// Nested conditions.
+// Calls visit(condition, prefix) for each condition, where `prefix` is `outer` followed by the
+// paths of the enclosing Nested conditions.
 template <typename Visit>
 void ForEachCondition(const Filter& filter, const std::string& outer, const Visit& visit) {
   for (const auto* conditions :

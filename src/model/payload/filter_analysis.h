@@ -17,8 +17,8 @@ bool AddIndexOptions(const PayloadSchema& schema, FilterRef* filter);
 bool HasUuidIndex(const PayloadSchema& schema, const PayloadPath& path);
 
 // Returns a filter that reads every field in `schema`, using a token match for text fields.
-// Evaluating it prepares everything that other filters on those fields need. It is empty if the
-// schema is.
+// Evaluating it builds the payload indexes that other filters on those fields use. The filter is
+// empty if the schema is empty.
 FilterRef FilterOverIndexes(const PayloadSchema& schema);
 
 }  // namespace vectron

@@ -27,7 +27,7 @@ class FilterJsonReader {
   enum class Origin : uint8_t { kClient, kLog };
 
   FilterJsonReader(Origin origin, FilterVersion version)
-      : origin_(origin), source_{.version = version, .is_charged = true} {}
+      : origin_(origin), source_{.version = version, .work_already_charged = true} {}
 
   StatusOr<FilterRef> Read(std::string_view json, FilterSyntax syntax) {
     if (json.empty()) return FilterRef();
@@ -49,7 +49,8 @@ class FilterJsonReader {
  private:
   using Value = simdjson::dom::element;
 
-  // Per object. The largest is "text_analysis", which has one member per payload index.
+  // Maximum number of members in a JSON object. The largest object is "text_analysis", which has
+  // one member per payload index.
   static constexpr size_t kMembersMax = 256;
 
   static Status InvalidAt(std::string_view where, std::string_view what) {
@@ -352,7 +353,7 @@ class FilterJsonReader {
   }
 
   static Status ReadPoint(Value value, const std::string& where, model::GeoPoint* out) {
-    // A missing coordinate is out of range.
+    // Start with out-of-range values, so that CompileFilter rejects a missing coordinate.
     out->set_lat(HUGE_VAL);
     out->set_lon(HUGE_VAL);
     return ReadMembers(value, where, [&](std::string_view key, Value member, std::string at) {

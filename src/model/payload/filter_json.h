@@ -23,7 +23,8 @@ StatusOr<FilterRef> ParseFilterJson(std::string_view json,
 
 // Compiles the condition of a log entry from before shard command format 11. It may carry index
 // options: {"text_analysis":{"title":{"tokenizer":"word"}},"uuid_fields":["owner"],"must":[...]}.
-// The work that this charges must never change, because it decides whether the entry was applied.
+// The amount of work that this charges to the budget must never change: exceeding the budget fails
+// the entry, and replay must reach the same result.
 StatusOr<Filter> CompileLoggedJson(std::string_view json, FilterVersion version);
 
 }  // namespace vectron

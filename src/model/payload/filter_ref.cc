@@ -65,9 +65,9 @@ bool CanMergeClauses(const model::Filter& a, const model::Filter& b) {
   return (a.should().empty() || b.should().empty()) && !(has_min_should(a) && has_min_should(b));
 }
 
-enum class Junction { kAll, kAny };
+enum class BooleanOp { kAll, kAny };
 
-FilterRef CombineFilters(Junction junction, const std::vector<FilterRef>& filters) {
+FilterRef CombineFilters(BooleanOp op, const std::vector<FilterRef>& filters) {
   // Clients often repeat the same filter on a query and all of its prefetches.
   std::vector<FilterRef> distinct;
   for (const FilterRef& filter : filters) {
@@ -76,11 +76,11 @@ FilterRef CombineFilters(Junction junction, const std::vector<FilterRef>& filter
     }
   }
   if (distinct.size() == 1) return distinct.front();
-  const bool is_all = junction == Junction::kAll;
+  const bool is_all = op == BooleanOp::kAll;
   model::Filter combined;
   for (const FilterRef& filter : distinct) {
-    // An operand at the depth limit has no room for another level. The conditions of earlier
-    // operands are still evaluated first, which TenantScope relies on.
+    // An operand at the depth limit cannot be nested further, so merge its clauses instead. The
+    // conditions of earlier operands are still evaluated first, which TenantScope relies on.
     if (is_all && filter.shape().depth == kFilterDepthMax &&
         CanMergeClauses(combined, filter.message())) {
       combined.MergeFrom(filter.message());
@@ -150,12 +150,13 @@ bool FilterRef::operator==(const FilterRef& other) const {
 FilterRef AllOf(FilterRef a, FilterRef b) { return AllOf({std::move(a), std::move(b)}); }
 
 FilterRef AllOf(const std::vector<FilterRef>& filters) {
-  return CombineFilters(Junction::kAll, filters);
+  return CombineFilters(BooleanOp::kAll, filters);
 }
 
 FilterRef AnyOf(const std::vector<FilterRef>& filters) {
-  const bool is_all = std::find(filters.begin(), filters.end(), FilterRef()) != filters.end();
-  return is_all ? FilterRef() : CombineFilters(Junction::kAny, filters);
+  const bool matches_everything =
+      std::find(filters.begin(), filters.end(), FilterRef()) != filters.end();
+  return matches_everything ? FilterRef() : CombineFilters(BooleanOp::kAny, filters);
 }
 
 FilterRef MatchAll() {

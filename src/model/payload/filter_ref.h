@@ -19,12 +19,14 @@ class Filter;
 // message, and may be used from any thread. The default value is empty and matches every point.
 class FilterRef {
  public:
-  // Measured once, so that limits and budgets can be checked without reading the message.
+  // Size statistics of a filter. They are computed once, so that limits and budgets can be checked
+  // without reading the message.
   struct Shape {
-    size_t depth = 0;  // Of the innermost filter. The outermost has depth 0.
+    size_t depth = 0;  // Maximum nesting depth. The outermost filter has depth 0.
     size_t condition_count = 0;
-    size_t value_count = 0;   // In lists of several values or ids.
-    size_t memory_bytes = 0;  // An estimate of what the filter occupies in memory.
+    // Total number of values and ids in all lists that have more than one element.
+    size_t value_count = 0;
+    size_t memory_bytes = 0;  // Estimated memory usage.
   };
 
   FilterRef() = default;
@@ -53,7 +55,8 @@ FilterRef AllOf(const std::vector<FilterRef>& filters);
 // Returns an empty filter if there are no operands.
 FilterRef AnyOf(const std::vector<FilterRef>& filters);
 
-// Matches every point but is not empty, for places where an empty filter means that there is none.
+// Returns a non-empty filter that matches every point. Use it where an empty filter would mean that
+// no filter was given.
 FilterRef MatchAll();
 FilterRef WithIds(const std::vector<PointId>& ids);
 FilterRef WithoutIds(const std::vector<PointId>& ids);

@@ -55,7 +55,7 @@ TEST(FilterRefTest, CompilingRejectsMalformedMessagesFromPeers) {
   }
 }
 
-TEST(FilterRefTest, ConjunctionAddsNoLevelToTheDeepestFilter) {
+TEST(FilterRefTest, AllOfDoesNotNestOperandsAtTheDepthLimit) {
   // Matches the points that have `field`. An even number of negations cancels out.
   const auto deepest = [](const std::string& clause, const std::string& field) {
     std::string json = R"({"must_not":{"is_empty":{"key":")" + field + R"("}}})";
