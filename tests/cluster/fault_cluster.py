@@ -10,7 +10,7 @@ from network import Network, run
 from vectron_tools import local_cluster
 
 PORTS = {"http": 6333, "grpc": 6334, "internal": 6335}
-DISK_BYTES = 4 << 30  # of each node's tmpfs
+DISK_BYTES = 4 << 30  # the size of each node's tmpfs
 
 
 class NotPermitted(Exception):
@@ -69,7 +69,7 @@ class FaultCluster(local_cluster.Cluster):
         return self
 
     def __exit__(self, *_):
-        """Removes everything but the logs."""
+        """Kills the nodes and removes their disks and the network. Keeps the logs."""
         with self._cleanup:
             self._faults.close()
 
@@ -87,11 +87,11 @@ class FaultCluster(local_cluster.Cluster):
                     self.cut_link(one, other)
 
     def slow_link(self, node, mbit_per_s=20, queue_ms=100):
-        """Limits what `node` sends; packets that would queue for longer are dropped."""
+        """Limits the node's outgoing bandwidth. Packets queued beyond `queue_ms` are dropped."""
         self._network.throttle(node.number, mbit_per_s, queue_ms)
 
     def break_dns(self, fault):
-        """One of DNS_FAULTS."""
+        """Injects a DNS fault, which must be one of DNS_FAULTS."""
         self._network.dns.set_fault(fault)
 
     def swap_addresses(self, *nodes):
@@ -108,14 +108,14 @@ class FaultCluster(local_cluster.Cluster):
             node.spawn()
 
     def fill_disk(self, node, free_bytes=256 << 20):
-        """Shrinks the node's disk; the default leaves half of the default disk reserve."""
+        """Shrinks the node's disk to leave `free_bytes`, by default half of the disk reserve."""
         self._resize_disk(node, shutil.disk_usage(node.data_dir).used + free_bytes)
         self._faults.callback(self._resize_disk, node, DISK_BYTES)
 
     def replace_with_foreign_node(self, node):
         """Kills `node`, and returns a node of another cluster that has its peer address."""
         node.kill9()
-        # Other client ports keep a running workload away from it.
+        # Use different client ports, so that a running workload does not connect to this node.
         ports = ["--http-listen", f"{node.host}:0", "--grpc-listen", f"{node.host}:0"]
         foreign = Node(
             self.binary, self.directory, f"foreign-{node.name}", self._network, node.number, ports

@@ -17,7 +17,7 @@ import time
 import traceback
 
 RECREATED, ALIAS, SETTINGS = "meta_recreated", "meta_alias", "meta_settings"
-# The registers' point numbers in the history.
+# The point id that represents each register in the history.
 REGISTERS = {RECREATED: 1001, ALIAS: 1002, "strict_mode": 1003, "index": 1004}
 TIMEOUT_S = 4
 
@@ -28,14 +28,15 @@ class MetadataWorkload:
     """Passes history entries to `record` and bad responses to `incorrect`, until `stop` is set."""
 
     def __init__(self, nodes, seed, record, incorrect, stop):
-        self.changes = collections.Counter()  # acknowledged, by register
+        self.changes = collections.Counter()  # number of acknowledged writes per register
         self._nodes = nodes
         self._seed = seed
         self._record = record
         self._incorrect = incorrect
         self._stop = stop
         self._values = itertools.count(1)
-        self._targets = {}  # collections created for the alias -> whether a switch is in doubt
+        # Maps each alias target collection to whether switching to it had an unknown outcome.
+        self._targets = {}
         self._last_seen = {}  # (node name, collection or alias) -> value
 
     def threads(self):
@@ -83,10 +84,11 @@ class MetadataWorkload:
         if switched.status != 200:
             self._targets[name] = True
             return
-        # The previous target stays, so that a stale gateway could still use it.
-        for old, is_in_doubt in list(self._targets.items())[:-2]:
+        # Keep the previous target, so that a gateway with a stale alias can be caught using it.
+        for old, is_outcome_unknown in list(self._targets.items())[:-2]:
             dropped = self._send(node, "DELETE", f"/collections/{old}")
-            if is_in_doubt:  # the alias may have moved there late, and is dropped with it
+            # A delayed switch may have pointed the alias at `old`. The drop then deletes the alias.
+            if is_outcome_unknown:
                 self._record_write(ALIAS, None, dropped._replace(status=None))
             if dropped.status == 200:
                 del self._targets[old]
@@ -127,12 +129,12 @@ class MetadataWorkload:
             (self._last_seen[node.name, name],) = response.body["result"]["config"]["params"][
                 "vectors"
             ]
-        self._record_served(name, self._last_seen.get((node.name, name)), response)
+        self._record_collection_read(name, self._last_seen.get((node.name, name)), response)
 
     def _query(self, node, rng):
         name, vector = self._pick_target(node, rng)
         stage = {"query": [1], "using": vector}
-        self._record_served(
+        self._record_collection_read(
             name,
             vector,
             self._send(
@@ -148,7 +150,7 @@ class MetadataWorkload:
         )
         if response.status == 400 and "operations[1]" in response.body["status"]["error"]:
             self._incorrect.append(("a batch saw two collections", response))
-        self._record_served(name, vector, response)
+        self._record_collection_read(name, vector, response)
 
     def _list_aliases(self, node, _):
         response = self._send(node, "GET", "/aliases")
@@ -203,8 +205,8 @@ class MetadataWorkload:
         return Response(status, response_body, begin, time.monotonic_ns())
 
     def _record_write(self, register, value, response):
-        # These codes guarantee that nothing changed. No write is recorded, so the checker verifies
-        # that.
+        # These status codes guarantee that nothing changed. The write is left out of the history,
+        # so the checker fails if a later read observes it.
         if response.status in (404, 409, 503):
             return
         is_done = response.status == 200
@@ -218,7 +220,8 @@ class MetadataWorkload:
             }
         )
 
-    def _record_served(self, name, vector, response):
+    def _record_collection_read(self, name, vector, response):
+        """Records a read of `name`: a 200 observed `vector`, and a 404 observed no collection."""
         if response.status in (200, 404):
             self._record_read(name, vector if response.status == 200 else None, response)
 

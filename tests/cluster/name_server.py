@@ -22,7 +22,7 @@ class NameServer:
         "slow",
         "nxdomain",
         "servfail",
-        "several",  # an unused address and every other node's come before the right one
+        "several",  # returns an unused IP and all other nodes' IPs before the correct IP
     )
 
     def __init__(self, ip, unused_ip):
@@ -39,7 +39,7 @@ class NameServer:
         self._server.server_close()
 
     def set_fault(self, fault):
-        """One of FAULTS, or None."""
+        """Injects one of FAULTS. None restores normal responses."""
         assert fault is None or fault in self.FAULTS, fault
         self._stale_records = dict(self.records)
         self._fault = fault

@@ -21,7 +21,7 @@ def run(command):
 
 
 class Network:
-    """Keeps its resolv.conf in `directory`. `close` removes everything that was created."""
+    """The bridge, hosts and DNS server, which `close` removes. resolv.conf is in `directory`."""
 
     def __init__(self, directory):
         self._peer_ips = []
@@ -61,7 +61,7 @@ class Network:
         return f"host-{host}.test"
 
     def server_options(self, host):
-        """The keywords that make a vectron_process.Server run on this host."""
+        """The keyword arguments that make a vectron_process.Server run on this host."""
         # `ip netns exec` also creates a mount namespace, so only the server sees this mount.
         script = 'mount --bind "$0" /etc/resolv.conf && exec "$@"'
         return {
@@ -82,7 +82,7 @@ class Network:
         return self._peer_ips[host]
 
     def free_peer_ip(self):
-        """An address above all that are in use, or else the first free one."""
+        """Returns the IP after the highest one in use, wrapping around to the first free IP."""
         used = [int(ip.rpartition(".")[2]) for ip in self._peer_ips if ip]
         suffixes = [*range(max(used, default=0) + 1, UNUSED_SUFFIX), *range(1, UNUSED_SUFFIX)]
         return self._peer_ip(next(suffix for suffix in suffixes if suffix not in used))
@@ -105,7 +105,7 @@ class Network:
         )
 
     def throttle(self, host, mbit_per_s, queue_ms):
-        """Limits everything that the host sends."""
+        """Limits the host's outgoing bandwidth, for both peer and client traffic."""
         run(
             f"tc -n {self._namespace(host)} qdisc replace dev eth0 root tbf "
             f"rate {mbit_per_s}mbit burst 32kb latency {queue_ms}ms"
@@ -121,10 +121,10 @@ class Network:
 
     @staticmethod
     def _create_bridge():
-        """Returns the subnet that the bridge's name reserves against concurrent test runs."""
+        """Creates a bridge and returns its subnet. The bridge name locks out concurrent runs."""
         for subnet in range(256):
             try:
-                # Without a MAC address of its own, a bridge changes it as hosts are added.
+                # Set a fixed MAC address. Otherwise it would change as hosts are added.
                 run(f"ip link add vtbr{subnet} address 02:00:00:00:00:fe up type bridge")
                 return subnet
             except subprocess.CalledProcessError as error:

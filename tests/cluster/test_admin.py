@@ -29,8 +29,8 @@ def test_admin_commands_change_replicas_leaders_and_membership(cluster):
     leaders = {shard["shard_id"]: shard["leader_node_id"] for shard in cluster.shards()}
     assert leaders[first["shard_id"]] == follower
 
-    compared = admin(cluster, "verify", "--collection", "c").stdout
-    assert compared.count("equal") == 6 and "DIFFERENT" not in compared
+    verify_output = admin(cluster, "verify", "--collection", "c").stdout
+    assert verify_output.count("equal") == 6 and "DIFFERENT" not in verify_output
     rejected = admin(cluster, "verify", "--shard", 999, check=False)
     assert rejected.returncode == 2 and "shard 999 does not exist" in rejected.stderr
 

@@ -52,7 +52,7 @@ def test_keys_are_managed_through_any_node_and_survive_a_restart(cluster):
     assert third.admin("keys", "list") == {"keys": []}
 
 
-def status_with(node, secret):
+def status_with_key(node, secret):
     """The HTTP status of a request that needs global read access but not placement."""
     request = urllib.request.Request(f"{node.http_url}/metrics", headers={"api-key": secret})
     try:
@@ -76,14 +76,16 @@ def test_revocation_and_expiry_reach_every_node(make_cluster):
         return placement.client("admin", "keys", *args, "--api-key", root).stdout.strip()
 
     def wait_for_status(nodes, secret, status):
-        wait_for(lambda: all(status_with(node, secret) == status for node in nodes), timeout_s=15)
+        wait_for(
+            lambda: all(status_with_key(node, secret) == status for node in nodes), timeout_s=15
+        )
 
     kept, revoked = (keys("create", "--name", name, "--global", "read") for name in "ab")
     expiring = keys("create", "--name", "c", "--global", "read", "--expires-in", "4s")
     for secret in (expiring, revoked, kept):
         wait_for_status(cluster.nodes, secret, 200)
     keys("revoke", "--name", "b")
-    assert status_with(placement, revoked) == 401
+    assert status_with_key(placement, revoked) == 401
     wait_for_status(others, revoked, 401)
     wait_for_status(cluster.nodes, expiring, 401)
     wait_for_status(cluster.nodes, kept, 200)
@@ -91,7 +93,7 @@ def test_revocation_and_expiry_reach_every_node(make_cluster):
     # A node that cannot reach placement may have missed a revocation.
     placement.kill9()
     wait_for_status(others, kept, 503)
-    assert [status_with(node, root) for node in others] == [200, 200]
+    assert [status_with_key(node, root) for node in others] == [200, 200]
     placement.start()
     wait_for_status(cluster.nodes, kept, 200)
-    assert [status_with(node, revoked) for node in cluster.nodes] == [401] * 3
+    assert [status_with_key(node, revoked) for node in cluster.nodes] == [401] * 3

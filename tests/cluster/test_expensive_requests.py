@@ -1,4 +1,4 @@
-"""Expensive requests stop on every node when their client does, and replicas agree on budgets."""
+"""Expensive requests stop on timeout or disconnect, and all replicas enforce the write budget."""
 
 import http.client
 import json
@@ -29,23 +29,23 @@ def wait_for_searches(cluster, is_expected):
 
 def test_reads_stop_on_timeout_and_disconnect(make_cluster, grpc_api):
     cluster = make_cluster(3, "--search-threads", "1", "--read-work-max", str(10**15))
-    # With one replica, the worker is remote for two of the three gateways.
+    # With one replica, two of the three gateways must forward requests to another node.
     expensive.load(cluster.nodes[0], shard_number=1, replication_factor=1)
     path = expensive.COLLECTION + "/points/query/batch"
-    endless = {"searches": [{"query": expensive.LARGE_IDS[-1], "using": "multi"}] * 10}
+    slow_batch = {"searches": [{"query": expensive.LARGE_IDS[-1], "using": "multi"}] * 10}
     with expensive.Probe(cluster.nodes) as probe:
         clients = [http.client.HTTPConnection(node.host, node.http_port) for node in cluster.nodes]
         for client in clients:
-            client.request("POST", path + "?timeout=3600", json.dumps(endless))
+            client.request("POST", path + "?timeout=3600", json.dumps(slow_batch))
         wait_for_searches(cluster, lambda running: running > 0)
         for node in cluster.nodes:  # these time out in the queue
-            assert node.http("POST", path + "?timeout=1", endless, timeout_s=20)[0] == 504
+            assert node.http("POST", path + "?timeout=1", slow_batch, timeout_s=20)[0] == 504
         probe.check()
         assert cluster.nodes[0].http("GET", expensive.COLLECTION + "/points/100")[0] == 200
         for client in clients:
             client.close()
     wait_for_searches(cluster, lambda running: running == 0)
-    assert cluster.nodes[0].http("POST", path + "?timeout=1", endless, timeout_s=20)[0] == 504
+    assert cluster.nodes[0].http("POST", path + "?timeout=1", slow_batch, timeout_s=20)[0] == 504
     wait_for_searches(cluster, lambda running: running == 0)
 
     v1 = grpc_api.messages
@@ -54,7 +54,7 @@ def test_reads_stop_on_timeout_and_disconnect(make_cluster, grpc_api):
         collection="expensive",
         queries=[v1.QueryTree(nearest={"vector": large}, vector_name="multi")] * 10,
     )
-    for node in cluster.nodes[:2]:  # at least one of them is remote from the worker
+    for node in cluster.nodes[:2]:  # at least one of them does not host the shard
         with grpc.insecure_channel(node.grpc_address) as channel:
             query_points = grpc_api.stub(channel).QueryPoints
             call = query_points.future(request, timeout=3600)

@@ -24,14 +24,14 @@ def under_load(cluster):
 
 
 @pytest.fixture
-def busy(cluster, make_collection):
+def loaded_cluster(cluster, make_collection):
     """A cluster under load, as (cluster, workload)."""
     make_collection(cluster.nodes[0])
     with under_load(cluster) as load:
         yield cluster, load
 
 
-def run_and_check(cluster, load, check_history):
+def stop_load_and_check(cluster, load, check_history):
     time.sleep(0.5)
     load.stop()
     assert len(load.writes) > 50, load.failures[-5:]
@@ -42,7 +42,7 @@ def run_and_check(cluster, load, check_history):
 
 def orphaned_processes(cluster):
     """Returns the pids of orphaned child processes of killed nodes."""
-    present = {node.pid for node in cluster.nodes}
+    live_pids = {node.pid for node in cluster.nodes}
     orphans = []
     for process in pathlib.Path("/proc").glob("[0-9]*"):
         try:
@@ -50,53 +50,53 @@ def orphaned_processes(cluster):
             parent = int((process / "stat").read_text().rpartition(")")[2].split()[1])
         except OSError:
             continue  # the process has just exited
-        if is_ours and int(process.name) not in present and parent not in present:
+        if is_ours and int(process.name) not in live_pids and parent not in live_pids:
             orphans.append(process.name)
     return orphans
 
 
-def test_each_node_is_killed_once(busy, check_history):
-    cluster, load = busy
+def test_each_node_is_killed_once(loaded_cluster, check_history):
+    cluster, load = loaded_cluster
     for node in list(cluster.nodes):
         node.kill9()
         time.sleep(1)
         node.start()
-    run_and_check(cluster, load, check_history)
+    stop_load_and_check(cluster, load, check_history)
     assert not orphaned_processes(cluster)
     logs = "".join(node.log() for node in cluster.nodes)
     assert re.search(r"I group \d+: this node became the leader in term \d+, after node \d", logs)
 
 
-def test_node_pauses_longer_than_the_election_timeout(busy, check_history):
-    cluster, load = busy
+def test_node_pauses_longer_than_the_election_timeout(loaded_cluster, check_history):
+    cluster, load = loaded_cluster
     for node in list(cluster.nodes):
         node.pause()
         time.sleep(1.5)
         node.resume()
         time.sleep(0.3)
-    run_and_check(cluster, load, check_history)
+    stop_load_and_check(cluster, load, check_history)
 
 
-def test_node_rejoins_after_losing_its_disk(busy, check_history):
-    cluster, load = busy
+def test_node_rejoins_after_losing_its_disk(loaded_cluster, check_history):
+    cluster, load = loaded_cluster
     cluster.nodes[1].wipe()
     time.sleep(0.5)
     cluster.nodes[1].start()
-    run_and_check(cluster, load, check_history)
+    stop_load_and_check(cluster, load, check_history)
 
 
-def test_all_nodes_crash_at_once(busy, check_history):
-    cluster, load = busy
+def test_all_nodes_crash_at_once(loaded_cluster, check_history):
+    cluster, load = loaded_cluster
     for _ in range(2):
         for node in cluster.nodes:
             node.kill9()
         cluster.up()
         time.sleep(1)
-    run_and_check(cluster, load, check_history)
+    stop_load_and_check(cluster, load, check_history)
 
 
-def test_rolling_restart_fails_no_requests_on_other_nodes(busy, check_history):
-    cluster, load = busy
+def test_rolling_restart_fails_no_requests_on_other_nodes(loaded_cluster, check_history):
+    cluster, load = loaded_cluster
     for number, node in enumerate(list(cluster.nodes)):
         # Only the clients connected to the restarting node may see errors.
         begin = time.monotonic_ns()
@@ -110,7 +110,7 @@ def test_rolling_restart_fails_no_requests_on_other_nodes(busy, check_history):
         ]
         assert not failed, failed[:5]
         time.sleep(0.5)
-    run_and_check(cluster, load, check_history)
+    stop_load_and_check(cluster, load, check_history)
 
 
 def test_network_partitions(make_fault_cluster, make_collection, check_history):
@@ -128,4 +128,4 @@ def test_network_partitions(make_fault_cluster, make_collection, check_history):
             time.sleep(1.5)
             cluster.heal()
             time.sleep(0.5)
-        run_and_check(cluster, load, check_history)
+        stop_load_and_check(cluster, load, check_history)

@@ -22,7 +22,7 @@ class GroupWriter(threading.Thread):
         self.group = group
         self.stop = stop
         self.acknowledged = 0
-        self.interrupted = 0
+        self.retry_count = 0
         self.error = None
         self._value = 0
 
@@ -108,14 +108,14 @@ class GroupWriter(threading.Thread):
             finally:
                 connection.close()
             assert time.monotonic() < deadline, last_error
-            self.interrupted += 1
-            # Let the requests that the failed node had already forwarded arrive.
+            self.retry_count += 1
+            # Wait for requests that the failed node had already forwarded to reach their shards.
             time.sleep(0.3)
             number += 1
 
 
-def run_writers(cluster, kills):
-    """Runs the writers while `kills()` kills and restarts nodes."""
+def run_writers(cluster, kill_nodes):
+    """Runs the writers while `kill_nodes()` kill_nodes and restarts nodes."""
     node = cluster.nodes[0]
     status, response = node.http(
         "PUT", COLLECTION, {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 4}
@@ -125,7 +125,7 @@ def run_writers(cluster, kills):
     writers = [GroupWriter(cluster.nodes, group, stop) for group in range(GROUPS)]
     for writer in writers:
         writer.start()
-    kills()
+    kill_nodes()
     stop.set()
     for writer in writers:
         writer.join(90)
@@ -133,18 +133,18 @@ def run_writers(cluster, kills):
         if writer.error:
             raise writer.error
     assert sum(writer.acknowledged for writer in writers) >= 5 * GROUPS
-    assert sum(writer.interrupted for writer in writers) > 0
+    assert sum(writer.retry_count for writer in writers) > 0
 
 
 def test_each_of_three_nodes_is_killed(cluster):
-    def kills():
+    def kill_nodes():
         for node in list(cluster.nodes):
             time.sleep(0.7)
             node.kill9()
             time.sleep(0.7)
             node.start()
 
-    run_writers(cluster, kills)
+    run_writers(cluster, kill_nodes)
     cluster.wait_healthy()
     cluster.check_replicas()
 
@@ -152,10 +152,10 @@ def test_each_of_three_nodes_is_killed(cluster):
 def test_single_node_is_killed_repeatedly(make_cluster):
     cluster = make_cluster(1)
 
-    def kills():
+    def kill_nodes():
         for delay_s in (0.5, 0.73, 0.31, 0.97):
             time.sleep(delay_s)
             cluster.nodes[0].kill9()
             cluster.nodes[0].start()
 
-    run_writers(cluster, kills)
+    run_writers(cluster, kill_nodes)

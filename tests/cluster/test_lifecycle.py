@@ -23,7 +23,7 @@ def test_every_disk_can_be_replaced_as_soon_as_the_previous_node_is_ready(
     cluster, make_collection, make_server
 ):
     # This node is down during the replacements, so all its cached node ids are stale on restart.
-    absent = make_server(
+    offline_node = make_server(
         "--roles",
         "placement",
         "--internal-listen",
@@ -31,7 +31,7 @@ def test_every_disk_can_be_replaced_as_soon_as_the_previous_node_is_ready(
         "--join",
         ",".join(node.internal_address for node in cluster.nodes),
     ).start()
-    assert absent.stop() == 0
+    assert offline_node.stop() == 0
     make_collection(cluster.nodes[0], shards=6)
     points = [
         {"id": i, "vector": [1, 2, 3, 4], "payload": {"value": os.urandom(2000).hex()}}
@@ -40,7 +40,7 @@ def test_every_disk_can_be_replaced_as_soon_as_the_previous_node_is_ready(
     assert cluster.nodes[0].http("PUT", POINTS, {"points": points})[0] == 200
     for node in cluster.nodes:
         cluster.wipe(node)
-    assert absent.start().http("POST", f"{POINTS}/count", {})[1]["result"]["count"] == 300
+    assert offline_node.start().http("POST", f"{POINTS}/count", {})[1]["result"]["count"] == 300
     cluster.check_replicas()
 
 
@@ -145,7 +145,7 @@ def test_unreachable_initial_member_is_reported_with_the_cause(make_server):
     wait_for(lambda: "refused" in str(server.http("GET", "/readyz")))
 
 
-def test_an_interrupted_erase_is_completed(server, make_collection):
+def test_interrupted_data_directory_erase_is_completed_at_startup(server, make_collection):
     make_collection(server)
     assert server.stop() == 0
     (server.data_dir / "ERASE").touch()

@@ -80,7 +80,7 @@ def test_concurrent_changes_of_one_collection_all_take_effect(cluster):
     assert ok(cluster.nodes[1], "GET", "/collections/live/cluster")["shard_count"] > 0
 
 
-def test_placement_dies_during_a_change_of_settings(make_cluster):
+def test_placement_crash_during_a_settings_change(make_cluster):
     cluster = make_cluster(3, node_args=[PLACEMENT, WORKER, WORKER])
     first, *workers = cluster.nodes
     ok(first, "PUT", "/collections/c", {**VECTORS, "shard_number": 1, "replication_factor": 2})
@@ -109,7 +109,8 @@ def test_partitions_from_placement(make_fault_cluster):
     point_alias_at(first, "blue")
     ok(gateway, "GET", "/aliases")
 
-    # A gateway that misses a switch never uses the old target, and still serves it by name.
+    # A gateway that misses an alias switch must not resolve the alias to the old collection. It
+    # still serves that collection under its own name.
     wait_for(lambda: upsert(gateway, "live", 1) == 200)
     gateway.pause()  # otherwise it would reach placement through a worker
     cluster.cut_link(first, gateway)
@@ -122,7 +123,7 @@ def test_partitions_from_placement(make_fault_cluster):
         ok(worker, "GET", "/collections/green/points/2")
     assert ok(worker, "POST", "/collections/blue/points/count", {})["count"] == 1
 
-    # A shard that is cut off keeps serving, so it cannot be dropped without force.
+    # A shard that placement cannot reach keeps serving, so dropping it requires force=true.
     status, response = first.http("DELETE", "/collections/blue?timeout=3")
     assert status == 503 and "force=true" in response["status"]["error"], response
     wait_for(lambda: upsert(worker, "blue", 3) == 200)

@@ -129,7 +129,7 @@ def test_copy_starts_only_as_a_separate_cluster(cluster, make_collection, make_s
     for node, address in zip(cluster.nodes, addresses):
         shutil.copytree(node.data_dir, tmp_path / f"copy-{node.name}")
         copies.append(make_server("--internal-listen", address, name=f"copy-{node.name}"))
-    # The original of the first copy stays down, so no probe could reveal it.
+    # The original of the first copy stays down, so the copy cannot be detected by probing it.
     down, *running = cluster.nodes
     for node in running:
         node.spawn()
@@ -205,34 +205,34 @@ def test_node_removed_while_paused_exits(cluster):
 def test_rolling_upgrade_to_another_patch_version(cluster, make_collection, binary, tmp_path):
     version = cluster.nodes[0].http("GET", "/")[1]["vectron_version"]
     head, _, patch = version.rpartition(".")
-    other = f"{head}.{(int(patch) + 1) % 10}"
+    new_version = f"{head}.{(int(patch) + 1) % 10}"
     program = binary.read_bytes()
-    newer = tmp_path / "vectron"
-    newer.write_bytes(program.replace(version.encode() + b"\0", other.encode() + b"\0"))
-    newer.chmod(0o755)
+    new_binary = tmp_path / "vectron"
+    new_binary.write_bytes(program.replace(version.encode() + b"\0", new_version.encode() + b"\0"))
+    new_binary.chmod(0o755)
     make_collection(cluster.nodes[0])
     for number, node in enumerate(cluster.nodes):
         assert node.stop() == 0
-        node.binary = newer
+        node.binary = new_binary
         node.start()
-        assert node.http("GET", "/")[1]["vectron_version"] == other
+        assert node.http("GET", "/")[1]["vectron_version"] == new_version
         put(node, number, number)
         assert [get(each, number) for each in cluster.nodes] == [number] * 3
     cluster.wait_healthy()
 
 
 @pytest.mark.parametrize(
-    ("lowest", "cluster_version", "error"),
+    ("min_version", "cluster_version", "error"),
     [
         (98, 0, "(vectron 9.8.7) supports cluster versions 98-99, but this node (vectron "),
         (1, 99, "the cluster is at version 99, but this node supports "),
     ],
 )
-def test_incompatible_cluster_is_rejected(run, tmp_path, lowest, cluster_version, error):
+def test_incompatible_cluster_is_rejected(run, tmp_path, min_version, cluster_version, error):
     grpc = pytest.importorskip("grpc")
     # See proto/vectron/peer/placement.proto.
     introduction = b"\x0a\x01c"  # cluster id
-    hello = b"\x12\x059.8.7" + bytes([0x1A, 4, 0x08, lowest, 0x10, 99, 0x20, cluster_version])
+    hello = b"\x12\x059.8.7" + bytes([0x1A, 4, 0x08, min_version, 0x10, 99, 0x20, cluster_version])
 
     class IncompatiblePeer(grpc.GenericRpcHandler):
         def service(self, details):

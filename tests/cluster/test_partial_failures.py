@@ -57,7 +57,7 @@ def placement_leader(cluster):
 
 
 @pytest.fixture
-def faulty(make_fault_cluster, make_collection):
+def fault_cluster(make_fault_cluster, make_collection):
     """Three nodes, each leading one shard."""
     cluster = make_fault_cluster()
     make_collection(cluster.nodes[0], shards=3)
@@ -66,30 +66,30 @@ def faulty(make_fault_cluster, make_collection):
     return cluster
 
 
-def test_nodes_swap_addresses_while_dns_stays_stale(faulty):
-    faulty.break_dns("stale")
-    faulty.swap_addresses(*faulty.nodes)
-    for node in faulty.nodes:
+def test_nodes_swap_addresses_while_dns_stays_stale(fault_cluster):
+    fault_cluster.break_dns("stale")
+    fault_cluster.swap_addresses(*fault_cluster.nodes)
+    for node in fault_cluster.nodes:
         node.wait_ready()
-    assert_serving(faulty.nodes)
+    assert_serving(fault_cluster.nodes)
 
 
-def test_a_node_restarts_at_a_new_address_under_every_dns_fault(faulty):
-    node = faulty.nodes[0]
+def test_a_node_restarts_at_a_new_address_under_every_dns_fault(fault_cluster):
+    node = fault_cluster.nodes[0]
     wait_until((node.data_dir / "addresses").exists)
-    for fault in faulty.DNS_FAULTS:
-        faulty.break_dns(fault)
-        faulty.swap_addresses(node)
+    for fault in fault_cluster.DNS_FAULTS:
+        fault_cluster.break_dns(fault)
+        fault_cluster.swap_addresses(node)
         node.wait_ready()
-        assert_serving(faulty.nodes)
-        faulty.check_replicas()
+        assert_serving(fault_cluster.nodes)
+        fault_cluster.check_replicas()
 
 
-def test_the_cluster_restarts_without_dns(faulty):
-    wait_until(lambda: all((node.data_dir / "addresses").exists() for node in faulty.nodes))
-    faulty.break_dns("down")
-    faulty.down()
-    assert_serving(faulty.up().nodes)
+def test_the_cluster_restarts_without_dns(fault_cluster):
+    wait_until(lambda: all((node.data_dir / "addresses").exists() for node in fault_cluster.nodes))
+    fault_cluster.break_dns("down")
+    fault_cluster.down()
+    assert_serving(fault_cluster.up().nodes)
 
 
 @pytest.mark.parametrize("fault", ["slow", "several"])
@@ -108,17 +108,17 @@ def test_a_new_cluster_logs_dns_errors_and_forms_despite_bad_dns(
     assert_serving(cluster.nodes)
 
 
-def test_requests_are_forwarded_around_a_cut_link_to_the_placement_leader(faulty):
-    leader = placement_leader(faulty)
-    other = next(node for node in faulty.nodes if node is not leader)
-    faulty.cut_link(leader, other)
-    assert_serving(faulty.nodes)
+def test_requests_are_forwarded_around_a_cut_link_to_the_placement_leader(fault_cluster):
+    leader = placement_leader(fault_cluster)
+    other = next(node for node in fault_cluster.nodes if node is not leader)
+    fault_cluster.cut_link(leader, other)
+    assert_serving(fault_cluster.nodes)
     wait_until(lambda: "cannot reach node" in other.log())
-    for node in faulty.nodes:
+    for node in fault_cluster.nodes:
         request(node, "PUT", "/collections/new", SETTINGS)
         assert request(node, "DELETE", "/collections/new")
-    faulty.heal()
-    faulty.check_replicas()
+    fault_cluster.heal()
+    fault_cluster.check_replicas()
 
 
 def test_unreplicated_shards_stay_reachable_across_a_one_way_cut(
@@ -130,15 +130,15 @@ def test_unreplicated_shards_stay_reachable_across_a_one_way_cut(
     assert_serving(cluster.nodes)
 
 
-def test_one_full_disk_is_tolerated_and_two_allow_only_deletes(faulty):
-    full = placement_leader(faulty)
-    faulty.fill_disk(full)
-    wait_until(lambda: placement_leader(faulty) is not full)
-    assert_serving(faulty.nodes)
+def test_one_full_disk_is_tolerated_and_two_allow_only_deletes(fault_cluster):
+    full = placement_leader(fault_cluster)
+    fault_cluster.fill_disk(full)
+    wait_until(lambda: placement_leader(fault_cluster) is not full)
+    assert_serving(fault_cluster.nodes)
     request(full, "PUT", "/collections/new", SETTINGS)
 
-    second = placement_leader(faulty)
-    faulty.fill_disk(second)
+    second = placement_leader(fault_cluster)
+    fault_cluster.fill_disk(second)
 
     def is_rejected_by_every_shard():
         status, response = full.http("PUT", COLLECTION + "/points?timeout=2", batch("rejected"))
@@ -146,32 +146,32 @@ def test_one_full_disk_is_tolerated_and_two_allow_only_deletes(faulty):
 
     wait_until(is_rejected_by_every_shard)
     request(full, "POST", COLLECTION + "/points/delete", {"points": list(range(BATCH))})
-    faulty.heal()
-    faulty.check_replicas()
+    fault_cluster.heal()
+    fault_cluster.check_replicas()
 
 
-def test_a_drop_frees_space_while_two_disks_stay_completely_full(faulty):
-    healthy, *full = faulty.nodes
+def test_a_drop_frees_space_while_two_disks_stay_completely_full(fault_cluster):
+    healthy, *full = fault_cluster.nodes
     for node in full:
         # Empty the ballast files, as if another program immediately took any space that is freed.
         for ballast in (node.data_dir / "raft").glob("ballast-*"):
             ballast.write_bytes(b"")
-        faulty.fill_disk(node, free_bytes=1 << 20)
+        fault_cluster.fill_disk(node, free_bytes=1 << 20)
         with pytest.raises(OSError, match="No space left"):
             (node.data_dir / "filler").write_bytes(bytes(16 << 20))
-    # More log entries than fit into the last page of the log file.
+    # Write more than fits in the log file's last page, so that the log needs new disk space.
     request(healthy, "PATCH", COLLECTION, {"metadata": {"padding": "x" * 20_000}})
     assert request(healthy, "DELETE", COLLECTION)
     wait_until(lambda: not any(list(node.data_dir.glob("shards/shard-*")) for node in full))
 
 
-def test_a_member_restarts_beside_a_foreign_node(faulty):
-    replaced, *members = faulty.nodes
-    faulty.replace_with_foreign_node(replaced)
+def test_a_member_restarts_beside_a_foreign_node(fault_cluster):
+    replaced, *members = fault_cluster.nodes
+    fault_cluster.replace_with_foreign_node(replaced)
     members[0].restart()
     assert_serving(members)
-    faulty.heal()
-    assert_serving(faulty.nodes)
+    fault_cluster.heal()
+    assert_serving(fault_cluster.nodes)
 
 
 def test_a_restored_copy_never_affects_the_original(cluster, make_collection, tmp_path):
@@ -199,9 +199,9 @@ def test_a_restored_copy_never_affects_the_original(cluster, make_collection, tm
         copy.delete()
 
 
-def test_requests_without_a_quorum_fail_long_before_their_timeout(faulty):
-    node = faulty.busiest_leader()
-    faulty.isolate(node)
+def test_requests_without_a_quorum_fail_long_before_their_timeout(fault_cluster):
+    node = fault_cluster.busiest_leader()
+    fault_cluster.isolate(node)
     requests = [
         ("PUT", COLLECTION + "/points", batch("lost")),
         ("GET", COLLECTION + "/points/1", None),

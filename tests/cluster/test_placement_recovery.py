@@ -12,7 +12,11 @@ from vectron_tools import ROOT
 RUNBOOK = ROOT / "docs/operations/runbooks/07-placement-lost-quorum.md"
 EXIT_REFUSED = 2
 EXIT_REJECTED = 5
-SMALL = {"vectors": {"size": 2, "distance": "Dot"}, "shard_number": 1, "replication_factor": 1}
+SMALL_COLLECTION = {
+    "vectors": {"size": 2, "distance": "Dot"},
+    "shard_number": 1,
+    "replication_factor": 1,
+}
 
 
 def runbook_commands():
@@ -80,7 +84,7 @@ def test_runbook_recovers_a_cluster_from_one_of_three_nodes(cluster, make_collec
         assert [node.wait_exit() for node in lost] == [EXIT_REJECTED] * 2
         survivor.kill9()
 
-    # Flags that were left in place do nothing.
+    # Recovery flags are ignored if they are still set at a later restart.
     spawn_with(survivor, recover)
     survivor.wait_ready()
     assert "ignoring --recover-placement" in survivor.log()
@@ -105,7 +109,8 @@ def test_recovery_from_stale_survivor_fences_paused_majority(make_cluster, make_
     cluster = make_cluster(4, node_args=roles)
     survivor, *lost, worker = (cluster.node_of(node_id) for node_id in (1, 2, 3, 4))
 
-    # The survivor misses a collection, its fence and an API key.
+    # While stopped, the survivor misses a new collection, a payload index (which advances the
+    # collection's fence) and an API key.
     survivor.stop()
     wait_for(lambda: placement_members(worker))
     make_collection(worker, shards=1)
@@ -120,7 +125,7 @@ def test_recovery_from_stale_survivor_fences_paused_majority(make_cluster, make_
     survivor.wait_ready()
     assert get(survivor, 1) == 11
     assert survivor.admin("keys", "list") == {"keys": [key]}
-    wait_for(lambda: survivor.http("PUT", "/collections/new", SMALL)[0] in (200, 409))
+    wait_for(lambda: survivor.http("PUT", "/collections/new", SMALL_COLLECTION)[0] in (200, 409))
     assert len({shard["shard_id"] for shard in survivor.admin("shards")["shards"]}) == 2
 
     for node in lost:

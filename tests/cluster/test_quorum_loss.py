@@ -47,8 +47,8 @@ def test_a_shard_is_recovered_from_its_last_replica(make_cluster, make_collectio
 
     # The killed nodes are considered dead after a few seconds.
     wait_for(lambda: "--accept-data-loss" in recover().stderr)
-    warned = recover()
-    assert warned.returncode == 2 and "1 of 3 replicas" in warned.stderr
+    unconfirmed = recover()
+    assert unconfirmed.returncode == 2 and "1 of 3 replicas" in unconfirmed.stderr
     completed = recover("--accept-data-loss")
     assert completed.returncode == 0, completed.stderr
     assert [get(first, point) for point in range(1, 31)] == list(range(1, 31))
