@@ -144,7 +144,7 @@ void ToProto(const CollectionInfo& info, pb::Collection* out) {
     FillPayloadIndex(index, entry->mutable_index());
   }
   for (const std::string& alias : info.aliases) out->add_aliases(alias);
-  out->set_changing(static_cast<uint32_t>(info.changing));
+  out->set_changing(static_cast<uint32_t>(info.pending_change_scope));
 }
 
 StatusOr<CollectionInfo> FromProto(const pb::Collection& in) {
@@ -155,7 +155,7 @@ StatusOr<CollectionInfo> FromProto(const pb::Collection& in) {
   info.attributes = std::move(settings.attributes);
   info.created_at_ms = in.created_at_ms();
   info.aliases = {in.aliases().begin(), in.aliases().end()};
-  VECTRON_ASSIGN_OR_RETURN(info.changing, FenceScopeOf(in.changing()));
+  VECTRON_ASSIGN_OR_RETURN(info.pending_change_scope, FenceScopeOf(in.changing()));
   for (const pb::PayloadField& entry : in.payload_schema()) {
     VECTRON_ASSIGN_OR_RETURN(info.payload_schema[entry.field()], IndexOf(entry.index()));
   }
@@ -196,8 +196,8 @@ Tombstone FromProto(const pb::Tombstone& in) {
 
 void ToProto(const StoreGeneration& generation, pb::StoreGeneration* out) {
   out->set_number(generation.number);
-  out->set_mark(generation.mark);
-  out->set_previous_mark(generation.previous_mark);
+  out->set_mark(generation.nonce);
+  out->set_previous_mark(generation.previous_nonce);
 }
 
 StoreGeneration FromProto(const pb::StoreGeneration& in) {

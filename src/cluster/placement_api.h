@@ -79,7 +79,7 @@ struct CollectionInfo {
   std::vector<std::string> aliases = {};  // Alternative names, sorted.
   // The scope of a metadata change that is being prepared, or kNone. In a cached map, the change
   // may have been committed since.
-  FenceScope changing = FenceScope::kNone;
+  FenceScope pending_change_scope = FenceScope::kNone;
 
   uint64_t fence_version() const { return shards.front().fence.version(); }
 
@@ -202,8 +202,8 @@ struct HeartbeatResponse {
 struct StoreGeneration {
   uint64_t number = 0;  // 0 if never advanced.
   // A random nonce that distinguishes this directory from a copy that reached the same `number`.
-  uint64_t mark = 0;
-  uint64_t previous_mark = 0;  // The nonce of generation `number` - 1.
+  uint64_t nonce = 0;
+  uint64_t previous_nonce = 0;  // The nonce of generation `number` - 1.
 
   bool operator==(const StoreGeneration&) const = default;
 };

@@ -30,10 +30,11 @@ struct ReadOptions {
   Deadline deadline = kNoDeadline;
   // Optional flag that the caller sets to cancel the read. Must stay valid until the callback runs.
   const std::atomic<bool>* cancelled = nullptr;
-  // The calling thread has other requests to serve, so an in-process worker must not run the read
-  // on it.
+  // If true, an in-process worker must not run the read on the calling thread, because that thread
+  // has other requests to serve.
   bool must_offload = false;
-  // The request's remaining budget. The worker's own limits apply as well.
+  // The work units and memory that the request may still use. The worker's own limits apply as
+  // well.
   std::optional<uint64_t> work_max = {};
   std::optional<uint64_t> memory_bytes_max = {};
 };
@@ -80,7 +81,7 @@ struct SearchRequest {
 // - `read_index`: the result reflects all log entries up to this index.
 // - `seen_index`: the result reflects no entry after this index. Entries in between were applied
 //   during the read and may be visible.
-// - `work_used`: the work that the gateway charges to the request's budget.
+// - `work_used`: the work units that the read consumed, which the gateway deducts from `work_max`.
 struct SearchResponse {
   LogIndex read_index;
   LogIndex seen_index;
@@ -147,7 +148,8 @@ struct AggregationResponse {
   uint64_t work_used = 0;
 };
 
-// Appends a marker entry to the shard's log, which gives replicas a common index to compare at.
+// Appends a marker entry to the shard's log, which gives all replicas a common log index for Verify
+// and Compact.
 struct MarkRequest {
   ShardRoute route;
   Deadline deadline = kNoDeadline;
@@ -199,7 +201,7 @@ struct TransferRequest {
     kImport = 5,
     kEnd = 6,
   };
-  ShardRoute route;       // Only the shard applies.
+  ShardRoute route;       // Only `route.shard` is used.
   ReadOptions read;       // Only the deadline and the cancellation flag apply.
   uint64_t transfer = 0;  // A random id that the caller chooses.
   Step step = Step::kEnd;
@@ -241,7 +243,7 @@ class WorkerApi {
   // by any replica, and may take minutes. Returns DISK_FULL if there is not enough free space to
   // rewrite the live data.
   virtual void Compact(CompactRequest request, Callback<CompactResult> done) = 0;
-  // kExport and kImport may take minutes. Adds the errors CORRUPTION, DISK_FULL and MEMORY_FULL.
+  // kExport and kImport may take minutes. May also fail with CORRUPTION, DISK_FULL or MEMORY_FULL.
   virtual void TransferFiles(TransferRequest request, Callback<TransferResponse> done) = 0;
 };
 

@@ -17,10 +17,10 @@ void ApplyLagTracker::Update(const RawNode::Status& status, LogIndex last_read_i
     const bool expects_noop = status.leader != ReplicaId() && !status.has_committed_in_term;
     const LogIndex committed = expects_noop ? Next(status.committed) : status.committed;
     target_ = std::max(committed, last_read_index);
-    since_ = now;
+    target_set_at_ = now;
     is_overdue_ = false;
   }
-  is_overdue_ |= now - since_ > kBehindHeartbeats * heartbeat_;
+  is_overdue_ |= now - target_set_at_ > kBehindHeartbeats * heartbeat_interval_;
 }
 
 }  // namespace vectron::consensus

@@ -8,7 +8,8 @@
 namespace vectron::consensus {
 
 // Detects that a replica is slow to apply committed entries, for example because it is replaying
-// its log or waiting for a snapshot. Picks a target index and times how long it takes to apply.
+// its log or waiting for a snapshot. Picks a target index and measures how long the replica takes
+// to apply the log up to it.
 //
 // Invariants:
 // - The target is replaced only after it has been applied, so an overdue replica stays behind until
@@ -20,7 +21,7 @@ class ApplyLagTracker {
  public:
   // `committed` is the commit index in the log at startup.
   ApplyLagTracker(const Replica* replica, Duration heartbeat, LogIndex committed)
-      : replica_(replica), heartbeat_(heartbeat), target_(committed) {}
+      : replica_(replica), heartbeat_interval_(heartbeat), target_(committed) {}
 
   // Call on every tick. `last_read_index` may be ahead of the commit index in `status`.
   void Update(const RawNode::Status& status, LogIndex last_read_index, TimePoint now);
@@ -32,10 +33,10 @@ class ApplyLagTracker {
 
  private:
   const Replica* const replica_;
-  const Duration heartbeat_;
+  const Duration heartbeat_interval_;
 
   LogIndex target_;
-  TimePoint since_;  // When the target was picked.
+  TimePoint target_set_at_;  // When the target was picked.
   bool is_overdue_ = true;
 };
 

@@ -15,7 +15,7 @@ struct LeaderChange {
   NodeId previous;  // The node of the previous leader, or 0 if unknown.
 };
 
-// Logs the leader elections that this node wins. One failed node can cause thousands of changes,
+// Logs the leader elections that this node wins. One failed node can cause thousands of elections,
 // so only the first few of each period get a line at the info level. The others are logged at the
 // debug level, and counted in one line when the period ends. Not thread-safe.
 class ElectionLogger {
@@ -29,7 +29,8 @@ class ElectionLogger {
 
  private:
   TimePoint period_end_;
-  size_t change_count_ = 0;  // In the current period, which starts with its first change.
+  size_t change_count_ =
+      0;  // Elections won in the current period. The first one starts the period.
 };
 
 }  // namespace vectron::consensus

@@ -65,9 +65,9 @@ Status ElectionTimer::CampaignIfDue(TimePoint now) {
     vote_wait_ *= 2;
   }
   if (*campaign_at_ > now) return OkStatus();
-  const Status campaigned = node_->Campaign();
+  const Status campaign_status = node_->Campaign();
   campaign_at_ = now + with_jitter(kFailoverRetry);
-  return campaigned;
+  return campaign_status;
 }
 
 bool ElectionTimer::IsCongested() const {

@@ -35,7 +35,7 @@ class ElectionTimer {
   // Returns how long this replica waits before it campaigns to replace the leader on node `lost`.
   Duration FailoverDelay(NodeId lost, bool is_behind) const;
 
-  // These three methods campaign if that is due, and return the core's error, if any.
+  // The next three methods start a campaign if one is due, and return the core's error, if any.
   //
   // Schedules a campaign after `delay`, to be retried until there is a leader or the regular
   // election timeout takes over.

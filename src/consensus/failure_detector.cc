@@ -9,8 +9,8 @@
 namespace vectron::consensus {
 namespace {
 
-// A peer that sends nothing is pinged on the second tick, so a response after this many ticks is
-// late.
+// A message that arrives after this many ticks of silence is late and indicates congestion. A
+// silent peer is already pinged on the second tick.
 constexpr int kLateTicks = 4;
 
 }  // namespace
@@ -130,7 +130,7 @@ void FailureDetector::OnStatusMessage(NodeId peer, std::string_view message) {
   }
 }
 
-void FailureDetector::SetLocalStall(NodeId self) {
+void FailureDetector::SetLocalDiskStalled(NodeId self) {
   MutexLock lock(mutex_);
   stalled_self_ = self;
 }

@@ -80,7 +80,8 @@ class FailureDetector {
   static std::string PressureMessage(MemoryPressure pressure) {
     return {'m', static_cast<char>(pressure)};
   }
-  // Every host repeatedly reports its MemoryLimit::GrowthBytesLeft. Expires like PressureMessage.
+  // Every host repeatedly reports how much more memory it can use for new data
+  // (MemoryLimit::GrowthBytesLeft). Expires like PressureMessage.
   static std::string GrowthMessage(uint64_t bytes) { return "g" + std::to_string(bytes); }
   // Sent while a host's free disk space is below its reserve. Expires like PressureMessage.
   static constexpr std::string_view kDiskFull = "d";
@@ -94,7 +95,7 @@ class FailureDetector {
   // Returns false if `peer` has recently reported that it lacks the memory to add `bytes`.
   bool CanGrow(NodeId peer, uint64_t bytes) const;
   // Pass this host's node id while its own disk is stalled, and 0 otherwise.
-  void SetLocalStall(NodeId self);
+  void SetLocalDiskStalled(NodeId self);
   // Returns DISK_FULL if `members` cannot form a quorum for `use` without a peer whose disk is
   // full, or UNAVAILABLE if they cannot without a node whose disk is stalled. Unreachable peers and
   // `unusable` (0 for none) do not count toward the quorum.

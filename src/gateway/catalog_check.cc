@@ -59,7 +59,7 @@ CachedMap BeforeFence(const cluster::CollectionInfo& fenced_collection, const st
   auto map = std::make_shared<cluster::ClusterMap>();
   map->version = (fenced_collection.config.name == name ? fence.by_name : fence.by_alias) - 1;
   map->collections.emplace(fenced_collection.config.name, fenced_collection)
-      .first->second.changing = FenceScope::kNone;
+      .first->second.pending_change_scope = FenceScope::kNone;
   return {std::move(map)};
 }
 

@@ -18,9 +18,10 @@ bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
 FenceScope PendingChangeScope(const cluster::CollectionInfo& collection, const std::string& name) {
   const FenceScope routing =
       collection.config.name == name ? FenceScope::kAll : FenceScope::kAliases;
-  if (ScopeIncludes(collection.changing, routing)) return FenceScope::kAll;
-  return ScopeIncludes(collection.changing, FenceScope::kSettings) ? FenceScope::kSettings
-                                                                   : FenceScope::kNone;
+  if (ScopeIncludes(collection.pending_change_scope, routing)) return FenceScope::kAll;
+  return ScopeIncludes(collection.pending_change_scope, FenceScope::kSettings)
+             ? FenceScope::kSettings
+             : FenceScope::kNone;
 }
 
 CatalogSnapshot::Resolution CatalogSnapshot::Resolve(const std::string& name,

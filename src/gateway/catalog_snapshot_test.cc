@@ -48,7 +48,7 @@ class StaleGatewayTest : public GatewayFixture {
   void BeginChange(FenceScope scope) {
     cluster_.EditMap([&](cluster::ClusterMap& map) {
       cluster::CollectionInfo& blue = map.collections.at("blue");
-      blue.changing = scope;
+      blue.pending_change_scope = scope;
       const uint64_t version = map.version + 1;
       for (cluster::ShardInfo& shard : blue.shards) {
         shard.fence = {scope == FenceScope::kAliases ? 0 : version, version};
@@ -91,7 +91,8 @@ TEST_F(StaleGatewayTest, WriteAdmittedByOneShardStaysInItsCollection) {
 
 TEST_F(StaleGatewayTest, MapWithPendingChangeIsNotTrusted) {
   FenceBlue();
-  cluster_.EditMap([](auto& map) { map.collections.at("blue").changing = FenceScope::kAliases; });
+  cluster_.EditMap(
+      [](auto& map) { map.collections.at("blue").pending_change_scope = FenceScope::kAliases; });
   EXPECT_EQ(Write(PointsOnLine(0, 5))->status, OkStatus());
   MoveAlias();
   EXPECT_EQ(Count(), 0u);

@@ -129,8 +129,8 @@ StatusOr<const NodeInfo*> FindRegisteredNode(const RegisterNode& command, const 
 // restored from a backup.
 bool IsStaleGeneration(const cluster::StoreGeneration& reported,
                        const cluster::StoreGeneration& seen) {
-  if (reported.number == seen.number) return reported.mark != seen.mark;
-  if (reported.number == seen.number + 1) return reported.previous_mark != seen.mark;
+  if (reported.number == seen.number) return reported.nonce != seen.nonce;
+  if (reported.number == seen.number + 1) return reported.previous_nonce != seen.nonce;
   return reported.number < seen.number;
 }
 
@@ -467,7 +467,7 @@ StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* c
     VECTRON_RETURN_IF_ERROR(RequireFeature(feature::kVectorChanges, catalog->cluster_version));
     // The change reaches the shards with a new fence, which cannot be raised while a drop is
     // pending.
-    if (info.changing == FenceScope::kAll) {
+    if (info.pending_change_scope == FenceScope::kAll) {
       return MakeError(Reason::kUnavailable, "the collection is being dropped");
     }
   }
@@ -713,22 +713,25 @@ StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* cata
   const uint64_t version = catalog->map_version + 1;
   for (const auto& [name, scope] : command.scopes) {
     const auto found = catalog->collections.find(name);
-    if (found == catalog->collections.end() || ScopeIncludes(found->second.changing, scope))
+    if (found == catalog->collections.end() ||
+        ScopeIncludes(found->second.pending_change_scope, scope))
       continue;
-    found->second.changing = ScopeUnion(found->second.changing, scope);
+    found->second.pending_change_scope = ScopeUnion(found->second.pending_change_scope, scope);
     RaiseShardFences({scope == FenceScope::kAliases ? 0 : version, version}, &found->second);
     catalog->map_version = version;
   }
   return CommandResult{0, catalog->map_version};
 }
 
-// Clears `changing` on the collections whose fence matches. Returns whether any was cleared.
+// Clears `pending_change_scope` on the collections whose fence matches. Returns whether any was
+// cleared.
 bool ClearChangingFlags(const FenceVersions& fences, Catalog* catalog) {
   bool cleared = false;
   for (const auto& [name, version] : fences) {
     const auto found = catalog->collections.find(name);
     if (found == catalog->collections.end() || found->second.fence_version() != version) continue;
-    cleared |= std::exchange(found->second.changing, FenceScope::kNone) != FenceScope::kNone;
+    cleared |=
+        std::exchange(found->second.pending_change_scope, FenceScope::kNone) != FenceScope::kNone;
   }
   return cleared;
 }
@@ -786,7 +789,7 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
     // While placement is down, gateways may use a map with a pending settings change, so fence that
     // map too.
     if (!ScopeIncludes(scope, FenceScope::kSettings)) continue;
-    if (catalog->collections.at(name).changing == FenceScope::kAll) continue;
+    if (catalog->collections.at(name).pending_change_scope == FenceScope::kAll) continue;
     RaiseShardFences({changed.map_version, changed.map_version}, &changed.collections.at(name));
   }
   *catalog = std::move(changed);

@@ -115,9 +115,9 @@ TEST(CatalogTest, LegacyNodeAdoptsReportedStoreId) {
 
 TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
   Catalog catalog = ClusterOf(2);
-  const auto registration = [](uint64_t number, uint64_t mark, uint64_t previous_mark) {
+  const auto registration = [](uint64_t number, uint64_t nonce, uint64_t previous_nonce) {
     RegisterNode command = Registration(2);
-    command.generation = {number, mark, previous_mark};
+    command.generation = {number, nonce, previous_nonce};
     return Command{1, command};
   };
   const uint64_t map_version = catalog.map_version;

@@ -104,7 +104,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void RunScheduler();
   void OnReplicasUpdated(uint64_t known_version, const StatusOr<CommandResult>& result);
   void CompletePending();
-  // Clears the `changing` flags left by failed changes and earlier leaders.
+  // Clears the `pending_change_scope` values left by failed changes and earlier leaders.
   void AbortAbandonedChanges();
   void UpdateMetrics(bool is_leader);
   ClusterView MakeView(const Catalog& catalog) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

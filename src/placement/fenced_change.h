@@ -13,7 +13,7 @@ namespace vectron::placement {
 // Commits one catalog command linearizably (docs/adr/0048): raises the fences that it needs, waits
 // until the shards enforce them, and then proposes it. A change of settings then waits for its
 // second fence. Restarts if a concurrent change intervenes. Abandoning it at any step is safe; the
-// leader clears leftover `changing` flags.
+// leader clears leftover `pending_change_scope` values.
 //
 // One step runs at a time, and the pending callback owns the object.
 class FencedChange : public std::enable_shared_from_this<FencedChange> {

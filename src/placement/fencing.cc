@@ -35,7 +35,8 @@ StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& c
   FenceVersions versions;
   for (const auto& [name, scope] : scopes) {
     const auto found = catalog.collections.find(name);
-    if (found == catalog.collections.end() || !ScopeIncludes(found->second.changing, scope)) {
+    if (found == catalog.collections.end() ||
+        !ScopeIncludes(found->second.pending_change_scope, scope)) {
       return MakeError(Reason::kStaleEpoch, "the collection is not fenced for this change");
     }
     versions[name] = found->second.fence_version();

@@ -60,7 +60,7 @@ TEST_F(FencingTest, FenceIsValidForOneChangeWithinItsScope) {
   const FenceVersions fences = Raise(aliases_);
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
   EXPECT_EQ(Commit(PointAliasAt("green"), fences), OkStatus());
-  EXPECT_EQ(catalog_.collections.at("blue").changing, FenceScope::kNone);
+  EXPECT_EQ(catalog_.collections.at("blue").pending_change_scope, FenceScope::kNone);
   EXPECT_EQ(ReasonOf(Commit(PointAliasAt("blue"), fences)), Reason::kStaleEpoch);
 }
 
@@ -68,7 +68,7 @@ TEST_F(FencingTest, SettingsChangeAlsoFencesThePendingMap) {
   const SetPayloadIndex index{"blue", "f", PayloadIndex{}};
   EXPECT_EQ(ReasonOf(Commit(index, Raise(aliases_))), Reason::kStaleEpoch);
   const FenceVersions fences = Raise(settings_);
-  EXPECT_EQ(catalog_.collections.at("blue").changing, FenceScope::kAliasesAndSettings);
+  EXPECT_EQ(catalog_.collections.at("blue").pending_change_scope, FenceScope::kAliasesAndSettings);
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
   const CatalogStamp marked{catalog_.map_version};
   ASSERT_EQ(Commit(index, fences), OkStatus());

@@ -105,7 +105,7 @@ void PendingChanges::AddFences(FenceScopes scopes, FenceMode mode, Deadline lead
 FenceVersions PendingChanges::AbandonedFences(const Catalog& catalog) const {
   FenceVersions fences;
   for (const auto& [name, info] : catalog.collections) {
-    if (info.changing != FenceScope::kNone) fences[name] = info.fence_version();
+    if (info.pending_change_scope != FenceScope::kNone) fences[name] = info.fence_version();
   }
   for (const FenceWait& wait : fence_waits_) {
     for (const auto& [name, scope] : wait.scopes) {

@@ -25,7 +25,7 @@ class PendingChanges {
   void AddCreation(std::string name, CollectionId id, Deadline deadline,
                    Callback<cluster::CollectionInfo> done);
   // Waits until every shard of the collections enforces its fence, then responds with the fence
-  // versions. Fails with STALE_EPOCH if a collection's `changing` flag is cleared, and with
+  // versions. Fails with STALE_EPOCH if a collection's `pending_change_scope` is cleared, and with
   // FenceFailed at `deadline`, or after `leaderless_deadline` if an outstanding shard has no
   // leader. With kForce, it responds at that point as if the fences were enforced. The scope kNone
   // does not require the flag.

@@ -184,7 +184,8 @@ TEST_F(PlacementTest, DropBecomesVisibleOnlyAfterItsFence) {
   EXPECT_EQ(*Drop("a"), false);
   CreateAndWait(Config("a"));
   auto dropped = std::async(std::launch::async, [&] { return Drop("a"); });
-  while (Map()->collections.at("a").changing == FenceScope::kNone) std::this_thread::yield();
+  while (Map()->collections.at("a").pending_change_scope == FenceScope::kNone)
+    std::this_thread::yield();
   ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());  // the map alone is not enough
   EXPECT_EQ(dropped.wait_for(milliseconds(50)), std::future_status::timeout);
   EXPECT_TRUE(Map()->collections.contains("a"));
@@ -221,7 +222,7 @@ TEST_F(PlacementTest, RemovingAnAliasWithoutAQuorumNeedsForce) {
   EXPECT_TRUE(Submit(cluster::ForceChangeAliases{remove}).ok());
   const cluster::CollectionInfo info = Map()->collections.at("a");
   EXPECT_TRUE(info.aliases.empty());
-  EXPECT_EQ(info.changing, FenceScope::kNone);
+  EXPECT_EQ(info.pending_change_scope, FenceScope::kNone);
   EXPECT_GT(info.fence_version(), 0u);  // The shard commits it if it recovers.
 }
 
@@ -252,11 +253,12 @@ TEST_F(PlacementTest, ANewLeaderAbortsAnInterruptedChange) {
   CreateAndWait(Config("a"));
   placement_->DropCollection("a", DeadlineAfter(seconds(60)),
                              [](auto dropped) { EXPECT_FALSE(dropped.ok()); });
-  while (Map()->collections.at("a").changing == FenceScope::kNone) std::this_thread::yield();
+  while (Map()->collections.at("a").pending_change_scope == FenceScope::kNone)
+    std::this_thread::yield();
   Crash();
   StartProcess();
   const Deadline deadline = DeadlineAfter(seconds(30));
-  while (Map()->collections.at("a").changing != FenceScope::kNone) {
+  while (Map()->collections.at("a").pending_change_scope != FenceScope::kNone) {
     ASSERT_LT(SystemClock().Now(), deadline);
     std::this_thread::yield();
   }

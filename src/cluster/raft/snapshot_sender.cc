@@ -30,13 +30,13 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
         to_(to),
         snapshot_(std::move(snapshot)),
         done_(std::move(done)),
-        delay_(options_.retry_delay) {}
+        backoff_(options_.retry_delay) {}
 
   void Start() {
     {
       // Time spent in the sender's queue does not count towards the progress timeout.
       MutexLock lock(mutex_);
-      progressed_at_ = SystemClock().Now();
+      last_progress_at_ = SystemClock().Now();
     }
     const bool submitted = environment_.files->TrySubmit([self = shared_from_this()] {
       StatusOr<std::vector<SnapshotFile>> files = ListSnapshot(self->snapshot_.dir);
@@ -101,9 +101,9 @@ class SnapshotSender::Transfer : public std::enable_shared_from_this<Transfer> {
   std::shared_ptr<Stream> stream_ ABSL_GUARDED_BY(mutex_);
   std::optional<std::string> chunk_ ABSL_GUARDED_BY(mutex_);  // The serialized chunk to send next.
   bool is_last_ ABSL_GUARDED_BY(mutex_) = false;              // `chunk_` is the last chunk.
-  TimePoint progressed_at_ ABSL_GUARDED_BY(mutex_);
+  TimePoint last_progress_at_ ABSL_GUARDED_BY(mutex_);
 
-  Duration delay_;  // Backoff before the next stream. Accessed only by the loop thread.
+  Duration backoff_;  // Backoff before the next stream. Accessed only by the loop thread.
 };
 
 class SnapshotSender::Transfer::Stream final : public net::ClientCall,
@@ -168,8 +168,8 @@ StatusOr<std::shared_ptr<net::ClientChannel>> SnapshotSender::Transfer::ChannelT
 }
 
 void SnapshotSender::Transfer::DialLater() {
-  environment_.loop->PostAfter(delay_, [self = shared_from_this()] { self->Dial(); });
-  delay_ = std::min<Duration>(2 * delay_, options_.retry_delay_max);
+  environment_.loop->PostAfter(backoff_, [self = shared_from_this()] { self->Dial(); });
+  backoff_ = std::min<Duration>(2 * backoff_, options_.retry_delay_max);
 }
 
 // A periodic check that fails the transfer if it has stalled for any reason.
@@ -178,7 +178,7 @@ void SnapshotSender::Transfer::CheckProgress() {
   {
     MutexLock lock(mutex_);
     if (has_ended_) return;
-    is_stuck = SystemClock().Now() - progressed_at_ >= options_.progress_timeout;
+    is_stuck = SystemClock().Now() - last_progress_at_ >= options_.progress_timeout;
   }
   if (is_stuck) {
     return End(MakeError(Reason::kUnavailable,
@@ -191,7 +191,7 @@ void SnapshotSender::Transfer::CheckProgress() {
 
 void SnapshotSender::Transfer::OnProgress(const std::shared_ptr<Stream>& stream,
                                           uint64_t position) {
-  delay_ = options_.retry_delay;
+  backoff_ = options_.retry_delay;
   ReadNext(stream, position);
 }
 
@@ -216,7 +216,7 @@ void SnapshotSender::Transfer::ReadNext(const std::shared_ptr<Stream>& stream,
         if (position.has_value()) self->reader_->SeekTo(*position);
         StatusOr<SnapshotChunk> chunk = self->reader_->Next(self->options_.chunk_bytes);
         if (!chunk.ok()) return self->End(chunk.status());
-        const Duration delay = self->sender_.Reserve(chunk->bytes.size());
+        const Duration delay = self->sender_.ReserveBandwidth(chunk->bytes.size());
         if (delay <= Duration::zero()) return self->QueueChunk(stream, *chunk);
         self->environment_.loop->PostAfter(
             delay, [self, stream, chunk = *std::move(chunk)] { self->QueueChunk(stream, chunk); });
@@ -243,7 +243,7 @@ bool SnapshotSender::Transfer::TakeChunk(const std::shared_ptr<Stream>& stream,
     if (stream_ != stream || !chunk_.has_value()) return false;
     *message = *std::exchange(chunk_, std::nullopt);
     *is_last = is_last_;
-    progressed_at_ = SystemClock().Now();
+    last_progress_at_ = SystemClock().Now();
   }
   if (!*is_last) ReadNext(stream, std::nullopt);
   return true;
@@ -273,10 +273,10 @@ void SnapshotSender::Send(NodeId to, consensus::SnapshotTransfer snapshot, Done 
     }
   }
   if (!rejection.ok()) return transfer->End(rejection);
-  StartWaiting();
+  StartQueuedTransfers();
 }
 
-void SnapshotSender::StartWaiting() {
+void SnapshotSender::StartQueuedTransfers() {
   std::vector<std::shared_ptr<Transfer>> starting;
   {
     MutexLock lock(mutex_);
@@ -295,7 +295,7 @@ void SnapshotSender::OnDone(const std::shared_ptr<Transfer>& transfer) {
     running_.erase(transfer);
     if (running_.empty()) idle_.NotifyAll();
   }
-  StartWaiting();
+  StartQueuedTransfers();
 }
 
 void SnapshotSender::Stop() {
@@ -320,7 +320,7 @@ void SnapshotSender::EndAll() {
   while (!running_.empty()) idle_.Wait(mutex_);
 }
 
-Duration SnapshotSender::Reserve(size_t bytes) {
+Duration SnapshotSender::ReserveBandwidth(size_t bytes) {
   if (options_.bytes_per_second == 0) return Duration::zero();
   const std::chrono::duration<double> time(static_cast<double>(bytes) /
                                            static_cast<double>(options_.bytes_per_second));

@@ -59,10 +59,10 @@ class SnapshotSender {
  private:
   class Transfer;
 
-  // Charges `bytes` to the rate limit and returns how long to wait before sending them.
-  Duration Reserve(size_t bytes);
+  // Counts `bytes` against the rate limit and returns how long to wait before sending them.
+  Duration ReserveBandwidth(size_t bytes);
   void OnDone(const std::shared_ptr<Transfer>& transfer);
-  void StartWaiting();
+  void StartQueuedTransfers();
 
   const ProcessIdentity self_;
   const SnapshotSenderOptions options_;

@@ -27,7 +27,7 @@ using vectron::testing::TestProcess;
 class SnapshotTransferTest : public ::testing::Test {
  protected:
   void Start() {
-    one_.directory.Update({one_.Info(), two_.Info(network_.address())});
+    one_.directory.Update({one_.Info(), two_.Info(proxy_.address())});
     two_.directory.Update({one_.Info(), two_.Info()});
     one_.options.send.retry_delay = milliseconds(1);
     one_.options.send.chunk_bytes = 10'000;
@@ -51,7 +51,7 @@ class SnapshotTransferTest : public ::testing::Test {
   const std::string dir_ = MakeSnapshot(temp_dir_.path() + "/snapshot", 1'000'000);
   TestProcess one_{1};
   TestProcess two_{2};
-  TcpProxy network_{PortOf(two_.address())};
+  TcpProxy proxy_{PortOf(two_.address())};
 };
 
 TEST_F(SnapshotTransferTest, TransfersAllFiles) {
@@ -67,14 +67,14 @@ TEST_F(SnapshotTransferTest, TransfersAllFiles) {
 
 TEST_F(SnapshotTransferTest, ResumesAfterBrokenStream) {
   Start();
-  network_.BreakAfter(300'000, 3);
+  proxy_.BreakAfter(300'000, 3);
   const Status status = Send(dir_);
   ASSERT_TRUE(status.ok()) << status;
   EXPECT_EQ(ContentOf(two_.receiver.WaitForSnapshot().second.dir), ContentOf(dir_));
   EXPECT_EQ(two_.receiver.snapshot_count(), 1u);
-  EXPECT_GE(network_.connection_count(), 4);
+  EXPECT_GE(proxy_.connection_count(), 4);
   // Only the bytes in flight at each break are resent. Restarting from zero would send 1,900,000.
-  EXPECT_LT(network_.sent_bytes(), 1'800'000u);
+  EXPECT_LT(proxy_.sent_bytes(), 1'800'000u);
 }
 
 TEST_F(SnapshotTransferTest, QueuesConcurrentTransfers) {

@@ -30,7 +30,7 @@ StatusOr<GenerationFile::State> GenerationFile::Load(const std::string& path) {
       VerifyChecksumAndUnwrap(kGenerationMagic, kGenerationFormat, *file, path));
   State state;
   std::istringstream words{std::string(text)};
-  words >> state.generation.number >> state.generation.mark >> state.generation.previous_mark >>
+  words >> state.generation.number >> state.generation.nonce >> state.generation.previous_nonce >>
       state.is_acknowledged;
   if (!words || state.generation.number == 0) return Corruption(path + " is malformed");
   return state;
@@ -59,8 +59,8 @@ bool GenerationFile::Save(const State& state) {
   const cluster::StoreGeneration& generation = state.generation;
   const Status saved = WriteFileAtomically(
       path_, WrapWithChecksum(kGenerationMagic, kGenerationFormat,
-                              fmt::format("{} {} {} {:d}\n", generation.number, generation.mark,
-                                          generation.previous_mark, state.is_acknowledged)));
+                              fmt::format("{} {} {} {:d}\n", generation.number, generation.nonce,
+                                          generation.previous_nonce, state.is_acknowledged)));
   if (!saved.ok())
     VECTRON_LOG_WARN("failed to save the data directory generation: {}", saved.ToString());
   if (saved.ok()) saved_ = state;
@@ -76,7 +76,7 @@ void GenerationFile::RunMaintenance() {
   const TimePoint now = clock_.Now();
   if (state.is_acknowledged && now >= next_) {
     const cluster::StoreGeneration& last = state.generation;
-    state = {{last.number + 1, RandomSeed(), last.mark}, false};
+    state = {{last.number + 1, RandomSeed(), last.nonce}, false};
     if (!Save(state)) return;
     next_ = now + kPeriod;
     MutexLock lock(mutex_);

@@ -29,8 +29,8 @@ TEST_F(GenerationFileTest, RestartAdvancesGenerationOnlyAfterAcknowledgment) {
   file->RunMaintenance();
   const cluster::StoreGeneration second = file->Current();
   EXPECT_EQ(second.number, 2u) << "the restart still had to be counted";
-  EXPECT_EQ(second.previous_mark, first.mark);
-  EXPECT_NE(second.mark, first.mark);
+  EXPECT_EQ(second.previous_nonce, first.nonce);
+  EXPECT_NE(second.nonce, first.nonce);
   file->OnAcknowledged(first);
   file->RunMaintenance();
   EXPECT_EQ(Open()->Current(), second)
@@ -51,7 +51,7 @@ TEST_F(GenerationFileTest, CopyAndOriginalAdvanceToDifferentMarks) {
   ASSERT_TRUE(WriteFileAtomically(path, copy).ok());
   const cluster::StoreGeneration other = Open()->Current();
   EXPECT_EQ(other.number, original.number);
-  EXPECT_NE(other.mark, original.mark);
+  EXPECT_NE(other.nonce, original.nonce);
 }
 
 TEST_F(GenerationFileTest, DetectsCorruption) {
