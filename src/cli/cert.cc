@@ -19,7 +19,7 @@
 namespace vectron::cli {
 namespace {
 
-constexpr int kAuthorityDays = 3'650;
+constexpr int kCaValidityDays = 3'650;
 // Certificates are backdated, so that a machine whose clock is behind accepts them at once.
 constexpr int64_t kClockSkewSeconds = 3'600;
 
@@ -31,14 +31,15 @@ struct CertOptions {
   bool renew = false;
 };
 
-// Writes STEM.key and STEM.crt. A server ignores the pair until both match.
+// Writes STEM.key and STEM.crt. A running server reloads them only once the key matches the
+// certificate.
 Status WriteKeyPair(const std::string& stem, const net::KeyPair& pair) {
   VECTRON_RETURN_IF_ERROR(
       WriteFileAtomically(stem + ".key", pair.private_key, FileAccess::kOwnerOnly));
   return WriteFileAtomically(stem + ".crt", pair.certificate);
 }
 
-// Returns nullopt if there is no authority yet.
+// Returns nullopt if the CA's files do not exist yet.
 StatusOr<std::optional<net::KeyPair>> ReadAuthority(const std::string& stem) {
   VECTRON_ASSIGN_OR_RETURN(const auto certificate, ReadWholeFile(stem + ".crt"));
   VECTRON_ASSIGN_OR_RETURN(const auto key, ReadWholeFile(stem + ".key"));
@@ -71,7 +72,7 @@ Status RunCert(const CertOptions& options) {
   const bool is_new_authority = !authority.has_value();
   if (is_new_authority) {
     if (options.renew) return InvalidArgument("--renew needs the existing CA in " + options.dir);
-    VECTRON_ASSIGN_OR_RETURN(authority, net::CreateAuthority(valid_for(kAuthorityDays)));
+    VECTRON_ASSIGN_OR_RETURN(authority, net::CreateAuthority(valid_for(kCaValidityDays)));
   }
 
   // Issue everything first, so that a bad argument changes no file.
@@ -119,7 +120,7 @@ void AddCertCommand(CLI::App* app, int* exit_code) {
       ->type_name("NAME")
       ->allow_extra_args(false);
   cert->add_option("--days", options->days, "lifetime of the node certificates")
-      ->check(CLI::Range(1, kAuthorityDays))
+      ->check(CLI::Range(1, kCaValidityDays))
       ->capture_default_str();
   cert->add_flag("--renew", options->renew, "replace existing node certificates and their keys");
   cert->footer(

@@ -44,7 +44,7 @@ void AckLog::Set(uint64_t first, uint64_t count, Outcome outcome) {
   }
 }
 
-AckLog::Outcome AckLog::Of(uint64_t row) const {
+AckLog::Outcome AckLog::OutcomeOf(uint64_t row) const {
   return row < rows_.size() ? rows_[row] : Outcome::kNotSent;
 }
 

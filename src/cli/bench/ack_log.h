@@ -27,7 +27,7 @@ class AckLog {
   static Status Append(const std::string& path, Outcome outcome, uint64_t first, uint64_t count);
 
   void Set(uint64_t first, uint64_t count, Outcome outcome);
-  Outcome Of(uint64_t row) const;
+  Outcome OutcomeOf(uint64_t row) const;
   std::vector<uint64_t> AckedRows() const;
 
  private:

@@ -128,7 +128,7 @@ void AddIngest(CLI::App* bench, int* exit_code) {
     VectorConfig& vector = flags->options.collection.vectors.front();
     vector.metric = *metric;
     vector.quantization = *quantization;
-    flags->options.retry =
+    flags->options.retry_timeout =
         std::chrono::duration_cast<std::chrono::milliseconds>(FromSeconds(flags->retry_seconds));
     SetExitCode(RunIngest(flags->options), exit_code);
   });

@@ -25,9 +25,9 @@ TEST(LatencyHistogramTest, QuantilesAreWithinOnePercent) {
   for (int i = 1; i <= 10'000; ++i) histogram.Record(microseconds(i));
   for (double fraction : {0.01, 0.5, 0.95, 0.99, 1.0}) {
     const double expected = fraction * 10'000'000;
-    const double found = static_cast<double>(histogram.Quantile(fraction).count());
-    EXPECT_GE(found, expected) << fraction;
-    EXPECT_LE(found, expected * 1.01) << fraction;
+    const double actual = static_cast<double>(histogram.Quantile(fraction).count());
+    EXPECT_GE(actual, expected) << fraction;
+    EXPECT_LE(actual, expected * 1.01) << fraction;
   }
   EXPECT_EQ(histogram.count(), 10'000u);
   EXPECT_EQ(histogram.Mean(), std::chrono::nanoseconds(5'000'500));
@@ -74,11 +74,12 @@ class GroundTruthTest : public ::testing::Test {
   }
 
   static std::vector<std::vector<float>> RandomRows(size_t count, size_t dimension, uint64_t seed,
-                                                    int values) {
+                                                    int component_range) {
     Random random(seed);
     std::vector<std::vector<float>> rows(count, std::vector<float>(dimension));
     for (auto& row : rows) {
-      for (float& x : row) x = static_cast<float>(random.Below(static_cast<uint64_t>(values)));
+      for (float& x : row)
+        x = static_cast<float>(random.Below(static_cast<uint64_t>(component_range)));
     }
     return rows;
   }
@@ -112,11 +113,11 @@ std::vector<int32_t> BruteForce(const std::vector<std::vector<float>>& base,
 }
 
 TEST_F(GroundTruthTest, MatchesReferenceForEveryMetricAndOddSizes) {
-  // Few distinct values produce many ties; many produce distances that single precision cannot
-  // distinguish.
-  for (int values : {3, 1'000'000}) {
-    const auto base = RandomRows(517, 37, 1, values);
-    const auto queries = RandomRows(67, 37, 2, values);
+  // A small range of components produces many ties. A large range produces distances that single
+  // precision cannot distinguish.
+  for (int component_range : {3, 1'000'000}) {
+    const auto base = RandomRows(517, 37, 1, component_range);
+    const auto queries = RandomRows(67, 37, 2, component_range);
     for (Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot, Metric::kManhattan}) {
       GroundTruthOptions options{.base_path = WriteFloats("b.fvecs", base),
                                  .query_path = WriteFloats("q.fvecs", queries),

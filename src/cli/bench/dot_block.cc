@@ -27,7 +27,7 @@ float Dot(const float* a, const float* b, size_t dimension) {
 }
 
 #if defined(__x86_64__)
-__attribute__((target("avx2,fma"))) float Sum(__m256 lanes) {
+__attribute__((target("avx2,fma"))) float HorizontalSum(__m256 lanes) {
   const __m128 four = _mm_add_ps(_mm256_castps256_ps128(lanes), _mm256_extractf128_ps(lanes, 1));
   const __m128 two = _mm_add_ps(four, _mm_movehl_ps(four, four));
   return _mm_cvtss_f32(_mm_add_ss(two, _mm_movehdup_ps(two)));
@@ -52,7 +52,7 @@ __attribute__((target("avx2,fma"))) void DotTileAvx2(const float* a, const float
   }
   for (size_t i = 0; i < kTileA; ++i) {
     for (size_t j = 0; j < kTileB; ++j) {
-      float sum = Sum(sums[i][j]);
+      float sum = HorizontalSum(sums[i][j]);
       for (size_t k = aligned_dimension; k < dimension; ++k)
         sum += a[i * dimension + k] * b[j * dimension + k];
       out[i * out_stride + j] = sum;
@@ -71,7 +71,7 @@ void DotTile(const float* a, const float* b, size_t dimension, float* out, size_
 
 using TileFunction = void (*)(const float*, const float*, size_t, float*, size_t);
 
-TileFunction ChooseTile() {
+TileFunction ChooseTileFunction() {
 #if defined(__x86_64__)
   if (__builtin_cpu_supports("avx2") && __builtin_cpu_supports("fma")) return DotTileAvx2;
 #endif
@@ -82,7 +82,7 @@ TileFunction ChooseTile() {
 
 void DotBlock(const float* a, size_t a_count, const float* b, size_t b_count, size_t dimension,
               float* out) {
-  static const TileFunction tile = ChooseTile();
+  static const TileFunction tile = ChooseTileFunction();
   const size_t a_tiled = a_count - a_count % kTileA;
   const size_t b_tiled = b_count - b_count % kTileB;
   for (size_t i = 0; i < a_tiled; i += kTileA) {

@@ -48,29 +48,29 @@ double SquaredNorm(std::span<const float> row) {
 // Rows as floats, with their squared norms.
 struct Block {
   std::vector<float> rows;
-  std::vector<double> squares;
+  std::vector<double> squared_norms;
   size_t count = 0;
 
   void Read(const VectorFile& file, size_t first, size_t count_max) {
     const size_t dimension = file.dimension();
     count = std::min(count_max, file.count() - first);
     rows.resize(count * dimension);
-    squares.resize(count);
+    squared_norms.resize(count);
     for (size_t i = 0; i < count; ++i) {
       const std::span<float> row(rows.data() + i * dimension, dimension);
       file.CopyRow(first + i, row);
-      squares[i] = SquaredNorm(row);
+      squared_norms[i] = SquaredNorm(row);
     }
   }
 };
 
 // Computes a distance (smaller is nearer) from an inner product and squared norms.
-double DistanceOf(Metric metric, double dot, double query_square, double base_square) {
+double DistanceOf(Metric metric, double dot, double query_squared_norm, double base_squared_norm) {
   switch (metric) {
     case Metric::kL2:
-      return query_square + base_square - 2 * dot;
+      return query_squared_norm + base_squared_norm - 2 * dot;
     case Metric::kCosine:
-      return base_square == 0 ? 0 : -dot / std::sqrt(base_square);
+      return base_squared_norm == 0 ? 0 : -dot / std::sqrt(base_squared_norm);
     case Metric::kDot:
       return -dot;
     case Metric::kManhattan:
@@ -83,22 +83,23 @@ double ExactDistance(Metric metric, std::span<const float> query, std::span<cons
   double squared = 0;
   double absolute = 0;
   double dot = 0;
-  double base_square = 0;
+  double base_squared_norm = 0;
   for (size_t i = 0; i < query.size(); ++i) {
     const double difference = static_cast<double>(query[i]) - base[i];
     squared += difference * difference;
     absolute += std::abs(difference);
     dot += static_cast<double>(query[i]) * base[i];
-    base_square += static_cast<double>(base[i]) * base[i];
+    base_squared_norm += static_cast<double>(base[i]) * base[i];
   }
   if (metric == Metric::kManhattan) return absolute;
-  return metric == Metric::kL2 ? squared : DistanceOf(metric, dot, 0, base_square);
+  return metric == Metric::kL2 ? squared : DistanceOf(metric, dot, 0, base_squared_norm);
 }
 
 // Finds the exact neighbors of one block of queries at a time. Distances are first computed in
 // single precision, which may misorder close candidates; the best k plus a margin are then rescored
-// in double precision. If the margin is within the single-precision error bound, the query falls
-// back to a full scan in double precision. Manhattan distance always uses the full scan.
+// in double precision. If the gap between the k-th and the last candidate is within the
+// single-precision error bound, the query falls back to a full scan in double precision. Manhattan
+// distance always uses the full scan.
 class BlockSearcher {
  public:
   BlockSearcher(const VectorFile& base, const VectorFile& queries, Metric metric, size_t k)
@@ -120,14 +121,15 @@ class BlockSearcher {
       }
       return;
     }
-    double base_square_max = 0;
+    double base_squared_norm_max = 0;
     for (size_t first = 0; first < base_.count(); first += kBaseBlock) {
       base_block_.Read(base_, first, kBaseBlock);
-      for (double square : base_block_.squares) base_square_max = std::max(base_square_max, square);
+      for (double squared_norm : base_block_.squared_norms)
+        base_squared_norm_max = std::max(base_squared_norm_max, squared_norm);
       ScoreBlock(first);
     }
     for (size_t i = 0; i < query_block_.count; ++i) {
-      (*results)[first_query + i] = Rescore(i, base_square_max);
+      (*results)[first_query + i] = Rescore(i, base_squared_norm_max);
     }
   }
 
@@ -138,9 +140,10 @@ class BlockSearcher {
     for (size_t i = 0; i < query_block_.count; ++i) {
       auto& heap = candidates_[i];
       for (size_t j = 0; j < base_block_.count; ++j) {
-        const Candidate candidate{DistanceOf(metric_, dots_[i * base_block_.count + j],
-                                             query_block_.squares[i], base_block_.squares[j]),
-                                  static_cast<int32_t>(first_base + j)};
+        const Candidate candidate{
+            DistanceOf(metric_, dots_[i * base_block_.count + j], query_block_.squared_norms[i],
+                       base_block_.squared_norms[j]),
+            static_cast<int32_t>(first_base + j)};
         if (heap.size() < candidate_count_) {
           heap.push_back(candidate);
           std::push_heap(heap.begin(), heap.end());
@@ -157,7 +160,7 @@ class BlockSearcher {
     return {query_block_.rows.data() + i * base_.dimension(), base_.dimension()};
   }
 
-  std::vector<int32_t> Rescore(size_t i, double base_square_max) {
+  std::vector<int32_t> Rescore(size_t i, double base_squared_norm_max) {
     auto& candidates = candidates_[i];
     const double worst_distance = candidates.front().distance;
     for (Candidate& candidate : candidates) {
@@ -168,7 +171,7 @@ class BlockSearcher {
     if (candidate_count_ < base_.count()) {
       // Every discarded row has a single-precision distance of at least `worst_distance`. For l2,
       // the two distance formulas agree within the same error bound.
-      const double error = ErrorBound(query_block_.squares[i], base_square_max);
+      const double error = ErrorBound(query_block_.squared_norms[i], base_squared_norm_max);
       if (candidates[k_ - 1].distance + error >= worst_distance) ScanAll(i);
     }
     return NearestRows(i);
@@ -183,15 +186,16 @@ class BlockSearcher {
 
   // Bounds the error of a distance computed from a single-precision inner product summed in 8
   // lanes. See Higham, "Accuracy and Stability of Numerical Algorithms", section 3.1.
-  double ErrorBound(double query_square, double base_square_max) const {
-    const double unit = 0x1.0p-24;
+  double ErrorBound(double query_squared_norm, double base_squared_norm_max) const {
+    const double unit_roundoff = 0x1.0p-24;
     const double terms = static_cast<double>(base_.dimension()) / 8 + 12;
-    const double dot_error = terms * unit * std::sqrt(query_square * base_square_max);
+    const double dot_error =
+        terms * unit_roundoff * std::sqrt(query_squared_norm * base_squared_norm_max);
     switch (metric_) {
       case Metric::kL2:
-        return 2 * dot_error + 1e-12 * (query_square + base_square_max);
+        return 2 * dot_error + 1e-12 * (query_squared_norm + base_squared_norm_max);
       case Metric::kCosine:
-        return terms * unit * std::sqrt(query_square);
+        return terms * unit_roundoff * std::sqrt(query_squared_norm);
       case Metric::kDot:
         return dot_error;
       case Metric::kManhattan:

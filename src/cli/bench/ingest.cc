@@ -22,8 +22,8 @@ namespace {
 using std::chrono::milliseconds;
 
 constexpr milliseconds kConnectTimeout{10'000};
-constexpr milliseconds kOverloadedRetry{60'000};
-constexpr milliseconds kPollIndexed{100};
+constexpr milliseconds kOverloadedRetryTimeout{60'000};
+constexpr milliseconds kIndexPollPeriod{100};
 // The server's default request limit is 64 MiB; leave headroom for ids and payloads.
 constexpr uint64_t kBatchBytesMax = 60 << 20;
 
@@ -138,9 +138,10 @@ class Ingester {
         MarkFinished(sequence);
         return status;
       }
-      const milliseconds retry_limit = ReasonOf(status) == Reason::kOverloaded ? kOverloadedRetry
-                                       : IsTransientError(status)              ? options_.retry
-                                                                               : milliseconds(0);
+      const milliseconds retry_limit = ReasonOf(status) == Reason::kOverloaded
+                                           ? kOverloadedRetryTimeout
+                                       : IsTransientError(status) ? options_.retry_timeout
+                                                                  : milliseconds(0);
       const TimePoint next = SystemClock().Now() + RetryAfter(status, attempt);
       if (next > start + retry_limit) {
         MarkFinished(sequence);  // abandoned; it is never sent again
@@ -263,7 +264,7 @@ StatusOr<v1::Stats> WaitIndexed(const IngestOptions& options, Client* client) {
     }
     progress->Update(stats.indexed_vector_count());
     if (stats.unindexed_vector_count() == 0) return stats;
-    SleepUntil(SystemClock().Now() + kPollIndexed);
+    SleepUntil(SystemClock().Now() + kIndexPollPeriod);
   }
 }
 
@@ -310,9 +311,9 @@ Status RunIngest(const IngestOptions& options) {
   json.Field("retries", ingester.retry_count());
   json.Field("batch_size", options.batch_size);
   json.BeginObject("batches");
-  WriteLoad(load, result, &json);
+  WriteLoadResult(load, result, &json);
   json.End();
-  Status status = result.FirstError();
+  Status status = result.ErrorSummary();
   if (options.wait_indexed && status.ok()) {
     const auto stats = WaitIndexed(options, &client);
     if (stats.ok()) {

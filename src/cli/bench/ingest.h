@@ -22,7 +22,7 @@ struct IngestOptions {
   double points_per_second = 0;  // open-loop rate; 0: closed loop
   // How long a batch is retried, in the same write session, after transient errors such as
   // UNAVAILABLE and OUTCOME_UNKNOWN. OVERLOADED is always retried for one minute.
-  std::chrono::milliseconds retry{0};
+  std::chrono::milliseconds retry_timeout{0};
   std::chrono::milliseconds timeout{60'000};  // per attempt
 
   bool create = false;  // create the collection, with the file's dimension

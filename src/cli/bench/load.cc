@@ -101,7 +101,7 @@ double LoadResult::OpsPerSecond() const {
   return elapsed > Duration::zero() ? static_cast<double>(ok_count) / Seconds(elapsed) : 0;
 }
 
-Status LoadResult::FirstError() const {
+Status LoadResult::ErrorSummary() const {
   if (errors.by_code.empty()) return OkStatus();
   const auto& [code, entry] = *errors.by_code.begin();
   return MakeError(Reason::kUnavailable,
@@ -114,9 +114,9 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
   if (options.op_count == 0 && options.duration <= Duration::zero()) {
     return InvalidArgument("an operation count or a duration is required");
   }
-  std::optional<Duration> server_before;
+  std::optional<Duration> server_cpu_before;
   if (options.server_pid != 0) {
-    VECTRON_ASSIGN_OR_RETURN(server_before, ProcessCpuTime(options.server_pid));
+    VECTRON_ASSIGN_OR_RETURN(server_cpu_before, ProcessCpuTime(options.server_pid));
   }
   const Duration client_cpu_before = OwnCpuTime();
   const auto client_count = static_cast<size_t>(std::max(1, options.client_count));
@@ -138,16 +138,16 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
     result.ok_count += part.ok_count;
     result.errors.Merge(part.errors);
   }
-  if (server_before.has_value()) {
+  if (server_cpu_before.has_value()) {
     // If the server died, that shows up as failed requests; the measurement itself still succeeds.
     if (const auto after = ProcessCpuTime(options.server_pid); after.ok()) {
-      result.server_cpu = *after - *server_before;
+      result.server_cpu = *after - *server_cpu_before;
     }
   }
   return result;
 }
 
-void WriteLoad(const LoadOptions& options, const LoadResult& result, JsonWriter* json) {
+void WriteLoadResult(const LoadOptions& options, const LoadResult& result, JsonWriter* json) {
   json->Field("clients", options.client_count);
   if (options.ops_per_second > 0) json->Field("target_per_second", options.ops_per_second);
   json->Field("ok", result.ok_count);

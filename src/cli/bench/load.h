@@ -47,7 +47,7 @@ struct LoadResult {
   Duration client_cpu{0};
 
   double OpsPerSecond() const;
-  Status FirstError() const;  // OK if there was none
+  Status ErrorSummary() const;  // OK if no operation failed
 };
 
 // Calls `operation(client, index)` once for each index 0, 1, 2, ... from `client_count` threads and
@@ -57,6 +57,6 @@ StatusOr<LoadResult> RunLoad(const LoadOptions& options,
                              const std::function<Status(int client, uint64_t index)>& operation);
 
 // Writes the result's members into the innermost object of `json`.
-void WriteLoad(const LoadOptions& options, const LoadResult& result, JsonWriter* json);
+void WriteLoadResult(const LoadOptions& options, const LoadResult& result, JsonWriter* json);
 
 }  // namespace vectron::cli

@@ -9,8 +9,8 @@
 namespace vectron::cli {
 namespace {
 
-constexpr Duration kRedraw = std::chrono::milliseconds(100);
-constexpr Duration kLineEvery = std::chrono::seconds(5);
+constexpr Duration kRedrawPeriod = std::chrono::milliseconds(100);
+constexpr Duration kLogLinePeriod = std::chrono::seconds(5);
 constexpr int kBarWidth = 30;
 
 std::string Bar(double fraction) {
@@ -28,7 +28,7 @@ Progress::Progress(std::string label, std::string unit, uint64_t total, bool qui
       quiet_(quiet),
       terminal_(isatty(STDERR_FILENO) == 1),
       start_(SystemClock().Now()),
-      next_draw_(start_ + (terminal_ ? kRedraw : kLineEvery)) {}
+      next_draw_(start_ + (terminal_ ? kRedrawPeriod : kLogLinePeriod)) {}
 
 Progress::~Progress() {
   MutexLock lock(mutex_);
@@ -42,7 +42,7 @@ void Progress::Update(uint64_t done) {
   done_ = std::max(done_, done);
   const TimePoint now = SystemClock().Now();
   if (quiet_ || now < next_draw_) return;
-  next_draw_ = now + (terminal_ ? kRedraw : kLineEvery);
+  next_draw_ = now + (terminal_ ? kRedrawPeriod : kLogLinePeriod);
   Draw(now);
 }
 

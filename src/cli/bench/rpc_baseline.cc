@@ -67,9 +67,9 @@ Status RunRpcBaseline(const RpcBaselineOptions& options) {
                            }));
   JsonWriter json;
   json.Field("method", kHealthCheck);
-  WriteLoad(options.load, result, &json);
+  WriteLoadResult(options.load, result, &json);
   fmt::print("{}", json.Finish());
-  return result.FirstError();
+  return result.ErrorSummary();
 }
 
 }  // namespace vectron::cli

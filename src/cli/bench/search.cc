@@ -168,7 +168,7 @@ StatusOr<uint32_t> FindEf(const SearchOptions& options, Searcher* searcher) {
   const auto meets_recall = [&](uint32_t ef) -> StatusOr<bool> {
     VECTRON_ASSIGN_OR_RETURN(const Measurement measurement,
                              searcher->Measure(ef, load, fmt::format("ef {}", ef)));
-    VECTRON_RETURN_IF_ERROR(measurement.result.FirstError());
+    VECTRON_RETURN_IF_ERROR(measurement.result.ErrorSummary());
     VECTRON_CHECK(measurement.recall.has_value());
     return *measurement.recall >= options.target_recall;
   };
@@ -217,7 +217,7 @@ void WriteMeasurement(const SearchOptions& options, const Measurement& measureme
   if (measurement.recall.has_value()) {
     json->Field(fmt::format("recall_at_{}", options.k), *measurement.recall);
   }
-  WriteLoad(measurement.load, measurement.result, json);
+  WriteLoadResult(measurement.load, measurement.result, json);
 }
 
 }  // namespace
@@ -258,7 +258,7 @@ Status RunSearch(const SearchOptions& options) {
     json.BeginElement();
     WriteMeasurement(options, measurement, &json);
     json.End();
-    if (status.ok()) status = measurement.result.FirstError();
+    if (status.ok()) status = measurement.result.ErrorSummary();
   }
   json.End();
   fmt::print("{}", json.Finish());

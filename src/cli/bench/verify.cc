@@ -24,7 +24,7 @@ constexpr uint64_t kPageBytes = 8 << 20;  // vector bytes per scroll page
 constexpr uint32_t kSearchEf = 256;
 // Graph search is approximate, so it only has to find this fraction of the points by their own
 // vector. Exact search must find all of them.
-constexpr double kGraphFoundMin = 0.99;
+constexpr double kGraphRecallMin = 0.99;
 
 struct Findings {
   uint64_t read = 0;
@@ -94,13 +94,13 @@ class Verifier {
     ++findings->read;
     const uint64_t row = record.id().number();
     if (!record.id().has_number() || row >= file_.count() ||
-        log_.Of(row) == AckLog::Outcome::kNotSent) {
+        log_.OutcomeOf(row) == AckLog::Outcome::kNotSent) {
       findings->RecordProblem(&findings->never_sent,
                               fmt::format("id {} was never sent", record.id().ShortDebugString()));
       return;
     }
     (*seen)[row] = true;
-    findings->unacked_present += log_.Of(row) == AckLog::Outcome::kUnknown;
+    findings->unacked_present += log_.OutcomeOf(row) == AckLog::Outcome::kUnknown;
     file_.CopyRow(row, row_);
     if (static_cast<size_t>(record.vector_size()) != row_.size() ||
         std::memcmp(record.vector().data(), row_.data(), row_.size() * sizeof(float)) != 0) {
@@ -144,8 +144,8 @@ class Verifier {
     return OkStatus();
   }
 
-  // Whether a search for the row's vector returns the row. Also true if more than k rows with an
-  // identical vector crowd it out.
+  // Whether a search for the row's vector returns the row. Also true if all k results have the same
+  // score, because duplicates of the vector may then have displaced the row.
   StatusOr<bool> SearchReturnsRow(uint64_t row, bool exact) {
     v1::SearchRequest request;
     request.set_collection(options_.collection);
@@ -189,7 +189,7 @@ Status CheckFindings(const Findings& findings) {
                                   findings.counted, findings.read));
   }
   const double found = static_cast<double>(findings.found_graph);
-  if (found < kGraphFoundMin * static_cast<double>(findings.searched)) {
+  if (found < kGraphRecallMin * static_cast<double>(findings.searched)) {
     return Corruption(fmt::format("graph search found only {} of {} points by their own vectors",
                                   findings.found_graph, findings.searched));
   }
