@@ -16,7 +16,7 @@ FEEDBACK = {
     "feedback": [{"example": 4, "score": 0.9}, {"example": 5, "score": 0.1}],
     "strategy": {"naive": {"a": 1, "b": 1, "c": 1}},
 }
-KINDS = {
+QUERIES_BY_KIND = {
     "nearest": DENSE,
     "bm25": TEXT,
     "rrf": {"prefetch": [DENSE, TEXT], "query": {"fusion": "rrf"}},
@@ -93,15 +93,15 @@ def grpc_scores(hits):
     return [(hit.id.number, pytest.approx(hit.score)) for hit in hits]
 
 
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize("kind", QUERIES_BY_KIND)
 def test_hits_and_groups_are_the_same_from_any_number_of_shards(rest, kind):
     def results(shards):
-        hits = rest("points/query", KINDS[kind], shards)["result"]["points"]
+        hits = rest("points/query", QUERIES_BY_KIND[kind], shards)["result"]["points"]
         groups = rest(
-            "points/query/groups", KINDS[kind] | {"group_by": "group", "limit": 4}, shards
+            "points/query/groups", QUERIES_BY_KIND[kind] | {"group_by": "group", "limit": 4}, shards
         )["result"]["groups"]
         assert hits and len(groups) == 4
-        if "prefetch" not in KINDS[kind]:  # otherwise there may be too few candidates
+        if "prefetch" not in QUERIES_BY_KIND[kind]:  # otherwise there may be too few candidates
             assert [len({hit["id"] for hit in group["hits"]}) for group in groups] == [3] * 4
         return scores(hits), [(group["id"], scores(group["hits"])) for group in groups]
 
@@ -124,7 +124,9 @@ def test_facets_are_the_same_from_any_number_of_shards(db, v1):
 @pytest.mark.parametrize("prefetch_limit", [1, 20, 200])
 @pytest.mark.parametrize("kind", ["rrf", "dbsf", "rescore", "formula", "order"])
 def test_groups_over_prefetches_follow_the_ungrouped_ranking(rest, kind, prefetch_limit):
-    query = KINDS[kind] | {"prefetch": [each | {"limit": prefetch_limit} for each in (DENSE, TEXT)]}
+    query = QUERIES_BY_KIND[kind] | {
+        "prefetch": [each | {"limit": prefetch_limit} for each in (DENSE, TEXT)]
+    }
     ranking = {}
     for hit in rest("points/query", query | {"limit": 1000})["result"]["points"]:
         ranking.setdefault(hit["id"] % 13, {}).setdefault(hit["id"], hit)
@@ -137,7 +139,7 @@ def test_groups_over_prefetches_follow_the_ungrouped_ranking(rest, kind, prefetc
         ][:limit]
 
 
-@pytest.mark.parametrize("query", [*KINDS.values(), {"query": {"sample": "random"}}])
+@pytest.mark.parametrize("query", [*QUERIES_BY_KIND.values(), {"query": {"sample": "random"}}])
 def test_every_shard_explains_every_query(rest, query):
     for route, options in (("points/query", {}), ("points/query/groups", {"group_by": "group"})):
         explanations = rest(route, query | options | {"explain": True})["explanations"]
@@ -149,7 +151,7 @@ def test_every_shard_explains_every_query(rest, query):
     "query, plan",
     [
         ({}, "order_by_id"),
-        (KINDS["order"], "order_by_field"),
+        (QUERIES_BY_KIND["order"], "order_by_field"),
         (DENSE | {"filter": {"must": [{"key": "group", "match": {"value": -1}}]}}, "no_matches"),
     ],
 )
@@ -185,7 +187,7 @@ def test_grpc_results_match_rest(rest, db, v1):
     }
     response = db.QueryPoints(v1.QueryPointsRequest(collection="c4", queries=trees.values()))
     for kind, result in zip(trees, response.results, strict=True):
-        expected = rest("points/query", KINDS[kind])["result"]["points"]
+        expected = rest("points/query", QUERIES_BY_KIND[kind])["result"]["points"]
         assert grpc_scores(result.points) == scores(expected), kind
     assert [hit.order_value.integer for hit in response.results[3].points[:4]] == [0, 1, 1, 2]
     assert {each.query for each in response.explanations} == {3}
@@ -235,7 +237,7 @@ def test_groups_over_grpc_support_lookup_and_payload_selection(db, v1):
         assert json.loads(group.lookup.payload) == {"n": value}
 
 
-def test_grpc_validates_a_selection_before_it_reads(db, v1):
+def test_grpc_validates_the_payload_selector_before_reading(db, v1):
     # A read would fail for another reason, because the collection does not exist.
     select = {"payload": True, "payload_include": ["a..b"]}
     nearest = {"nearest": {"vector": {"id": {"number": 7}}}}
@@ -309,7 +311,9 @@ def test_overly_complex_filters_are_rejected(rest):
     same = {"filter": many}
     assert rest(
         "points/query",
-        KINDS["rrf"] | same | {"prefetch": [DENSE | same, TEXT | same], "with_payload": True},
+        QUERIES_BY_KIND["rrf"]
+        | same
+        | {"prefetch": [DENSE | same, TEXT | same], "with_payload": True},
     )["result"]["points"]
 
 

@@ -111,7 +111,7 @@ def test_second_signal_exits_immediately(make_server):
         assert time.monotonic() - start < 8
 
 
-def test_both_interfaces_drain_within_one_deadline(make_server):
+def test_rest_and_grpc_drain_within_one_deadline(make_server):
     server = make_server("--drain-seconds", "2").start()
     with (
         socket.create_connection(("127.0.0.1", server.http_port), timeout=10) as partial,
@@ -195,7 +195,7 @@ def test_shards_of_another_cluster_are_rejected_and_left_untouched(server, make_
 
 
 def test_unrelated_directory_is_left_untouched(make_server, tmp_path):
-    directory = tmp_path / "precious"
+    directory = tmp_path / "unrelated"
     directory.mkdir()
     (directory / "thesis.tex").write_text("x")
     server = make_server(data_dir=directory)
@@ -213,7 +213,7 @@ def test_unrelated_directory_is_left_untouched(make_server, tmp_path):
         (["--peers", "127.0.0.1:1"], "--peers"),
         (["--join", "nowhere"], "--join"),
         (["--copy-name", "a/b"], "--copy-name"),
-        (["--roles", "king"], "--roles"),
+        (["--roles", "bogus"], "--roles"),
         (["--http-listen", "0.0.0.0:6333"], "--insecure"),
         (["--log-level", "loud"], "--log-level"),
         (["--http-listen", "6333"], "--http-listen"),

@@ -33,7 +33,7 @@ def health(channel):
 def test_starting_server_listens_immediately_and_reports_starting(server, vectors):
     server.bench("ingest", "--create", "--input", vectors.base, "--quiet")
     server.kill9()
-    # Hold the lock of a shard's store to keep the server in startup. It retries periodically.
+    # Hold the lock of a shard's store to keep the server in startup, retrying to open it.
     with (
         open(next((server.data_dir / "shards").rglob("LOCK")), "r+b") as lock,
         grpc.insecure_channel(server.grpc_address) as channel,
@@ -61,15 +61,15 @@ def test_starting_server_listens_immediately_and_reports_starting(server, vector
             assert code == 503 and '"reason":"STARTING"' in text and "starting" in text, text
             assert headers["Retry-After"] == "1"
         # CORS already works during startup.
-        page = {"Origin": "https://app.example"}
+        origin_header = {"Origin": "https://app.example"}
         code, headers, _ = request(
             server.http_port,
             "OPTIONS",
             "/collections/bench/points",
-            headers={**page, "Access-Control-Request-Method": "PUT"},
+            headers={**origin_header, "Access-Control-Request-Method": "PUT"},
         )
         assert code == 204 and "PUT" in headers["Access-Control-Allow-Methods"]
-        code, headers, _ = request(server.http_port, "GET", "/collections", headers=page)
+        code, headers, _ = request(server.http_port, "GET", "/collections", headers=origin_header)
         assert code == 503 and headers["Access-Control-Allow-Origin"] == "https://app.example"
         assert health(channel) == 2
         with pytest.raises(grpc.RpcError) as rejected:

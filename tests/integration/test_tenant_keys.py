@@ -6,11 +6,11 @@ import threading
 import pytest
 from access import API_KEY, Caller, scoped_jwt
 
-OWN = [1, 2, 3, 4]
-FOREIGN = [11, 12, 13, 14, 20]  # The last has no tenant.
-EVERYTHING = {"with_payload": True, "with_vector": True}
+OWN_IDS = [1, 2, 3, 4]
+OTHER_IDS = [11, 12, 13, 14, 20]  # Point 20 has no tenant.
+WITH_PAYLOAD_AND_VECTOR = {"with_payload": True, "with_vector": True}
 ANY_POINT = {"must_not": [{"has_id": [999]}]}
-NUMBERS = itertools.count()
+COLLECTION_NUMBERS = itertools.count()
 
 
 def point(number, tenant):
@@ -27,7 +27,7 @@ class Collection:
     """A new collection, with clients for the manager and for the tenant "acme"."""
 
     def __init__(self, manager, ids):
-        self.name = f"shared{next(NUMBERS)}"
+        self.name = f"shared{next(COLLECTION_NUMBERS)}"
         self.path = f"/collections/{self.name}"
         self.manager = manager
         token = scoped_jwt("rw", self.name, tenant={"key": "tenant", "value": "acme"})
@@ -41,11 +41,13 @@ class Collection:
         manager.result(
             "PUT", f"{self.path}/index?wait=true", {"field_name": "n", "field_schema": "integer"}
         )
-        points = [point(n, "acme" if n in OWN else None if n == 20 else "globex") for n in ids]
+        points = [point(n, "acme" if n in OWN_IDS else None if n == 20 else "globex") for n in ids]
         manager.result("PUT", f"{self.path}/points", {"points": points})
 
     def stored(self, ids):
-        return self.manager.result("POST", f"{self.path}/points", {"ids": ids} | EVERYTHING)
+        return self.manager.result(
+            "POST", f"{self.path}/points", {"ids": ids} | WITH_PAYLOAD_AND_VECTOR
+        )
 
     def send(self, method, path, body=None):
         """Returns the status and the result of a request by the tenant."""
@@ -57,12 +59,12 @@ class Collection:
 
 @pytest.fixture(scope="module")
 def single_tenant(manager):
-    return Collection(manager, OWN)
+    return Collection(manager, OWN_IDS)
 
 
 @pytest.fixture(scope="module")
 def shared(manager):
-    return Collection(manager, OWN + FOREIGN)
+    return Collection(manager, OWN_IDS + OTHER_IDS)
 
 
 def without_versions(value):
@@ -71,27 +73,27 @@ def without_versions(value):
     return [without_versions(item) for item in value] if isinstance(value, list | tuple) else value
 
 
-NEAR_FOREIGN = {"query": [12, 1]}
-GROUPS = NEAR_FOREIGN | {"group_by": "parent"}
+NEAR_OTHER_TENANT = {"query": [12, 1]}
+GROUPS = NEAR_OTHER_TENANT | {"group_by": "parent"}
 READS = [
     (200, "GET", "/points/1", None),
     (404, "GET", "/points/11", None),
-    (200, "POST", "/points", {"ids": OWN + FOREIGN} | EVERYTHING),
-    (200, "POST", "/points", {"ids": OWN + FOREIGN, "with_payload": False}),
-    (200, "POST", "/points", {"ids": OWN + FOREIGN, "with_payload": ["n"]}),
-    (200, "POST", "/points", {"ids": OWN + FOREIGN, "with_payload": {"exclude": ["tenant"]}}),
+    (200, "POST", "/points", {"ids": OWN_IDS + OTHER_IDS} | WITH_PAYLOAD_AND_VECTOR),
+    (200, "POST", "/points", {"ids": OWN_IDS + OTHER_IDS, "with_payload": False}),
+    (200, "POST", "/points", {"ids": OWN_IDS + OTHER_IDS, "with_payload": ["n"]}),
+    (200, "POST", "/points", {"ids": OWN_IDS + OTHER_IDS, "with_payload": {"exclude": ["tenant"]}}),
     (200, "POST", "/points/scroll", {"limit": 4}),
     (200, "POST", "/points/scroll", {"filter": {"should": [{"has_id": [1, 11]}]}}),
     (200, "POST", "/points/scroll", {"order_by": {"key": "n", "direction": "desc"}}),
     (200, "POST", "/points/count", {}),
     (200, "POST", "/points/count", {"exact": False}),
     (200, "POST", "/facet", {"key": "word"}),
-    (200, "POST", "/points/search", {"vector": [12, 1], "limit": 9} | EVERYTHING),
+    (200, "POST", "/points/search", {"vector": [12, 1], "limit": 9} | WITH_PAYLOAD_AND_VECTOR),
     (200, "POST", "/points/query", {}),
-    (200, "POST", "/points/query", {"query": 1} | EVERYTHING),
+    (200, "POST", "/points/query", {"query": 1} | WITH_PAYLOAD_AND_VECTOR),
     (404, "POST", "/points/query", {"query": 11}),
     (404, "POST", "/points/recommend", {"positive": [1], "negative": [11], "limit": 3}),
-    (200, "POST", "/points/query", {"prefetch": [NEAR_FOREIGN], "query": {"fusion": "rrf"}}),
+    (200, "POST", "/points/query", {"prefetch": [NEAR_OTHER_TENANT], "query": {"fusion": "rrf"}}),
     (
         200,
         "POST",
@@ -112,25 +114,25 @@ def test_reads_do_not_depend_on_other_tenants(single_tenant, shared, status, met
 
 def test_size_limit_does_not_reveal_the_size_of_other_points(make_server):
     server = make_server("--api-key", API_KEY, "--response-bytes-max", str(1 << 20)).start()
-    collection = Collection(Caller(server, API_KEY), OWN + FOREIGN)
-    for number in FOREIGN:
+    collection = Collection(Caller(server, API_KEY), OWN_IDS + OTHER_IDS)
+    for number in OTHER_IDS:
         large = {"points": [number], "payload": {"text": "x" * 300_000}}
         collection.manager.result("POST", f"{collection.path}/points/payload", large)
-    request = {"ids": OWN + FOREIGN, "with_payload": True}
+    request = {"ids": OWN_IDS + OTHER_IDS, "with_payload": True}
     assert collection.manager.status("POST", f"{collection.path}/points", request) == 400
     status, points = collection.send("POST", "/points", request)
-    assert status == 200 and [found["id"] for found in points] == OWN
+    assert status == 200 and [found["id"] for found in points] == OWN_IDS
 
 
 def test_collection_info_counts_only_own_points(shared):
     _, info = shared.send("GET", "")
-    assert info["points_count"] == info["payload_schema"]["n"]["points"] == len(OWN)
+    assert info["points_count"] == info["payload_schema"]["n"]["points"] == len(OWN_IDS)
     assert info["indexed_vectors_count"] == 0
 
 
 def test_writes_leave_other_tenants_unchanged(manager):
-    collection = Collection(manager, OWN + FOREIGN)
-    before = collection.stored(FOREIGN)
+    collection = Collection(manager, OWN_IDS + OTHER_IDS)
+    before = collection.stored(OTHER_IDS)
     for status, method, path, body in [
         (403, "PUT", "/points", {"points": [point(11, "acme"), point(20, None)]}),
         (403, "PUT", "/points", {"points": [point(1, "acme"), point(11, "acme")]}),
@@ -141,17 +143,17 @@ def test_writes_leave_other_tenants_unchanged(manager):
         (404, "POST", "/points/payload/clear", {"points": [20]}),
         (404, "POST", "/points/vectors/delete", {"points": [11], "vector": ["words"]}),
         (200, "POST", "/points/payload", {"filter": ANY_POINT, "payload": {"n": 0}}),
-        (200, "POST", "/points/batch", {"operations": [{"delete": {"points": FOREIGN}}]}),
+        (200, "POST", "/points/batch", {"operations": [{"delete": {"points": OTHER_IDS}}]}),
         (200, "POST", "/points/delete", {"points": [1, 11]}),
         (200, "POST", "/points/delete", {"filter": ANY_POINT}),
     ]:
         assert collection.send(method, path, body)[0] == status, (path, body)
-        assert collection.stored(FOREIGN) == before, (path, body)
-    assert collection.stored(OWN) == []
+        assert collection.stored(OTHER_IDS) == before, (path, body)
+    assert collection.stored(OWN_IDS) == []
 
 
 def test_points_cannot_leave_their_tenant(manager):
-    collection = Collection(manager, OWN)
+    collection = Collection(manager, OWN_IDS)
     one = {"points": [1]}
     for status, method, path, body in [
         (403, "PUT", "/points", {"points": [point(1, "globex")]}),
@@ -171,7 +173,7 @@ def test_points_cannot_leave_their_tenant(manager):
 
 
 def test_write_by_id_skips_a_point_whose_tenant_changes_concurrently(manager):
-    collection = Collection(manager, OWN)
+    collection = Collection(manager, OWN_IDS)
     stop = threading.Event()
 
     def edit():

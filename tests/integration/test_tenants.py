@@ -75,9 +75,9 @@ class Writer(Client):
                 self.store,
                 self.store,
                 self.reassign,
-                self.reassign_all,
+                self.reassign_by_filter,
                 self.delete,
-                self.delete_all,
+                self.delete_by_filter,
             ]
         )()
 
@@ -109,7 +109,7 @@ class Writer(Client):
             )
             self.tenants.update(dict.fromkeys(ids, owner))
 
-    def reassign_all(self):
+    def reassign_by_filter(self):
         """Moves all of this writer's points from one tenant to another."""
         old, new = self.random.sample(TENANTS, 2)
         self.call(
@@ -130,7 +130,7 @@ class Writer(Client):
         for number in ids:
             self.tenants.pop(number, None)
 
-    def delete_all(self):
+    def delete_by_filter(self):
         tenant = self.random.choice(TENANTS)
         self.call("POST", "/points/delete", {"filter": tenant_filter(tenant, writer=self.number)})
         self.tenants = {n: owner for n, owner in self.tenants.items() if owner != tenant}

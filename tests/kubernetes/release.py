@@ -25,7 +25,7 @@ Endpoint = collections.namedtuple("Endpoint", "url api_key tls")
 
 
 def run(*command):
-    """The command's standard output; fails with all its output."""
+    """Returns the command's standard output. If it fails, the assertion shows all its output."""
     completed = subprocess.run(
         list(map(str, command)), capture_output=True, text=True, check=False, timeout=3 * TIMEOUT_S
     )
@@ -33,10 +33,10 @@ def run(*command):
     return completed.stdout
 
 
-def wait_for(what, condition):
+def wait_for(description, condition):
     deadline = time.monotonic() + TIMEOUT_S
     while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        assert time.monotonic() < deadline, f"timed out waiting for {description}"
         time.sleep(1)
 
 
@@ -84,7 +84,7 @@ class Release:
 
     def update_secret(self, name, files):
         self.kubectl("patch", "secret", name, "--patch", json.dumps({"stringData": files}))
-        # A changed pod makes the kubelet refresh its volumes at once.
+        # Annotating a pod makes the kubelet refresh its Secret volumes immediately.
         self.kubectl("annotate", "pods", "--all", "--overwrite", f"refreshed={time.time()}")
 
     def nodes(self):
@@ -104,7 +104,7 @@ class Release:
 
     @contextlib.contextmanager
     def endpoint(self):
-        """The Service's own address where that is routable, or else the API server's proxy."""
+        """Yields an Endpoint: the Service's cluster IP if routable, else the API server's proxy."""
         api_key = self.secret("vectron-api-key", "api-key")
         if os.environ.get("VECTRON_KUBE_ROUTABLE"):
             tls = ssl.create_default_context(cadata=self.secret("vectron-tls", "ca.crt"))
@@ -141,7 +141,7 @@ class Client:
         )
 
     def call(self, method, path, body=None):
-        """The response's result; OSError for any failure."""
+        """Returns the "result" field of the response. Raises OSError on any failure."""
         try:
             self.connection.request(
                 method,

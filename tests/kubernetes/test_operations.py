@@ -1,4 +1,7 @@
-"""Planned operations on a real cluster fail no request and lose no write: make test-kubernetes."""
+"""Planned operations on a real Kubernetes cluster must not fail requests or lose writes.
+
+Run with `make test-kubernetes`.
+"""
 
 import contextlib
 import operator
@@ -45,18 +48,18 @@ def installed(name, values, secrets_by_name=None):
         release.kubectl("delete", "namespace", release.namespace)
 
 
-def wait_routed(endpoint):
-    def is_routed():
+def wait_until_reachable(endpoint):
+    def is_reachable():
         with contextlib.suppress(OSError):
             return Client(endpoint).call("GET", "/collections")
 
-    wait_for("the Service", is_routed)
+    wait_for("the Service", is_reachable)
 
 
 @contextlib.contextmanager
-def loaded(release):
+def running_load(release):
     with release.endpoint() as endpoint:
-        wait_routed(endpoint)
+        wait_until_reachable(endpoint)
         Client(endpoint).call(
             "PUT",
             "/collections/test",
@@ -74,7 +77,7 @@ def release(request):
 
 @pytest.fixture
 def load(release):
-    with loaded(release) as load:
+    with running_load(release) as load:
         yield load
 
 
@@ -141,7 +144,7 @@ def test_planned_operations(release, load):
 
 
 def new_certificates(directory):
-    """Returns a new CA's certificate, and a certificate and key for both kinds of port."""
+    """Returns a new CA's certificate, and a certificate and key for client and node TLS."""
 
     def openssl(*args):
         key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes"]
@@ -159,7 +162,7 @@ def new_certificates(directory):
 
 
 def rotate_ca(release, endpoint, directory):
-    """Replaces the CA of both Secrets, in the steps of the security guide."""
+    """Replaces the CA of both Secrets, following the steps in the security guide."""
     ca_cert, cert, key = new_certificates(directory)
     names = ("vectron-tls", "vectron-node-tls")
     bundle = ca_cert + "".join(release.secret(name, "ca.crt") for name in names)
@@ -203,7 +206,7 @@ def bucket(tmp_path):
         yield url
 
 
-def test_drill(bucket, tmp_path):
+def test_disaster_recovery_drill(bucket, tmp_path):
     """Backs up under load, rotates the CA, destroys the cluster, and restores on a larger one."""
     keys = local_minio.CREDENTIALS
     values = {
@@ -216,7 +219,7 @@ def test_drill(bucket, tmp_path):
         release.kubectl("exec", "service/vectron", "--", "vectron", "backup", *args)
 
     with installed("drill-original", values, {"s3": keys}) as release:
-        with loaded(release) as load:
+        with running_load(release) as load:
             with load.expect_no_errors("backup"):
                 wait_for("writes", lambda: len(load.acknowledged) > 100)
                 before_backup = set(load.acknowledged)
@@ -234,7 +237,7 @@ def test_drill(bucket, tmp_path):
         installed("drill-replacement", values | {"combined.replicas": 4}, {"s3": keys}) as release,
         release.endpoint() as endpoint,
     ):
-        wait_routed(endpoint)
+        wait_until_reachable(endpoint)
         backup(release, "restore", "under-load")
         restored = all_points(endpoint)
         assert before_backup <= restored.keys()

@@ -10,22 +10,23 @@ from vectron_tools.credentials import Credentials
 
 
 @pytest.fixture(scope="module")
-def files(binary, tmp_path_factory):
+def credentials(binary, tmp_path_factory):
+    """The CA, certificate, private key and API key that `tls_server` uses."""
     return Credentials(binary, tmp_path_factory.mktemp("credentials"))
 
 
 @pytest.fixture(scope="module")
-def foreign(binary, tmp_path_factory):
+def other_ca_credentials(binary, tmp_path_factory):
     """Valid credentials from another CA."""
-    return Credentials(binary, tmp_path_factory.mktemp("foreign"))
+    return Credentials(binary, tmp_path_factory.mktemp("other_ca_credentials"))
 
 
 @pytest.fixture(scope="module")
-def tls_server(binary, files, tmp_path_factory):
+def tls_server(binary, credentials, tmp_path_factory):
     directory = tmp_path_factory.mktemp("tls")
     flags = ["--internal-listen", "127.0.0.1:0"]
     server = vectron_process.Server(
-        binary, directory / "data", directory / "server.log", flags, files.environment()
+        binary, directory / "data", directory / "server.log", flags, credentials.environment()
     )
     with contextlib.closing(server):
         create_collection(server.start())
@@ -38,10 +39,10 @@ def start_cluster(binary, tmp_path):
     clusters = []
 
     def start(name, node_count, *flags, env=None):
-        files = Credentials(binary, tmp_path / f"{name}-credentials")
-        env = files.environment() | (env or {})
+        credentials = Credentials(binary, tmp_path / f"{name}-credentials")
+        env = credentials.environment() | (env or {})
         clusters.append(local_cluster.Cluster(binary, tmp_path / name, flags, env))
-        return clusters[-1].up(node_count), files
+        return clusters[-1].up(node_count), credentials
 
     yield start
     for cluster in clusters:

@@ -9,7 +9,7 @@ from tls_support import POINTS, call, point
 
 from vectron_tools import ROOT
 
-# With a random collection name, a request would end at the lookup of the collection.
+# Use an existing collection. With a random name, requests would fail early with "not found".
 SCHEMATHESIS_CONFIG = """
 [[operations]]
 include-path-regex = "/(points|facet|id-sets)"
@@ -28,7 +28,7 @@ def test_testssl_finds_no_weak_protocol_cipher_or_vulnerability(tls_server, port
     assert not [f for f in findings if f["severity"] in ("MEDIUM", "HIGH", "CRITICAL", "FATAL")]
 
 
-def test_schemathesis_causes_no_server_error(tls_server, files, tmp_path):
+def test_schemathesis_causes_no_server_error(tls_server, credentials, tmp_path):
     call(tls_server, "PUT", POINTS, {"points": [point(number) for number in range(100)]})
     (tmp_path / "schemathesis.toml").write_text(SCHEMATHESIS_CONFIG)
     command = [
@@ -36,8 +36,8 @@ def test_schemathesis_causes_no_server_error(tls_server, files, tmp_path):
         "run",
         ROOT / "src/api/rest/openapi.json",
         f"--url={tls_server.http_url}",
-        f"--header=api-key: {files.api_key}",
-        f"--tls-verify={files.ca_cert}",
+        f"--header=api-key: {credentials.api_key}",
+        f"--tls-verify={credentials.ca_cert}",
         "--checks=not_a_server_error",
         # The coverage phase enumerates the recursive filter and query schemas, which takes tens
         # of thousands of requests for one route.

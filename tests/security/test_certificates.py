@@ -10,8 +10,8 @@ from tls_support import (
     NODE_NAME,
     create_collection,
     expect_no_errors,
-    issue,
-    reloading,
+    issue_certificate,
+    expect_reload,
     rotate_ca,
     wait_until,
 )
@@ -59,16 +59,24 @@ def test_cert_command_creates_extends_and_renews(run, tmp_path):
     assert "must both exist" in cert("db4").stderr
 
 
-def test_unusable_node_certificate_prevents_startup(run, files, foreign, tmp_path):
+def test_unusable_node_certificate_prevents_startup(
+    run, credentials, other_ca_credentials, tmp_path
+):
     for error, (cert, key) in [
-        ("does not exist", (tmp_path / "absent", files.key)),
-        ("mismatch", (files.cert, foreign.key)),
-        ("other nodes would reject", (foreign.cert, foreign.key)),
-        ("expired on", issue(files, tmp_path / "expired", f"DNS:{NODE_NAME}", days=0)),
-        ("lacks the DNS name", issue(files, tmp_path / "client", "DNS:app.example")),
+        ("does not exist", (tmp_path / "absent", credentials.key)),
+        ("mismatch", (credentials.cert, other_ca_credentials.key)),
+        ("other nodes would reject", (other_ca_credentials.cert, other_ca_credentials.key)),
+        (
+            "expired on",
+            issue_certificate(credentials, tmp_path / "expired", f"DNS:{NODE_NAME}", days=0),
+        ),
+        (
+            "lacks the DNS name",
+            issue_certificate(credentials, tmp_path / "client", "DNS:app.example"),
+        ),
     ]:
         flags = ["--data-dir", tmp_path / "data", "--node-cert", cert, "--node-key", key]
-        completed = run("serve", *flags, env=files.environment())
+        completed = run("serve", *flags, env=credentials.environment())
         assert (
             completed.returncode == 2
             and str(cert) in completed.stderr
@@ -76,16 +84,16 @@ def test_unusable_node_certificate_prevents_startup(run, files, foreign, tmp_pat
         )
 
 
-def test_expired_client_certificate_can_be_replaced(make_server, files, tmp_path):
-    cert, key = issue(files, tmp_path / "server", "IP:127.0.0.1", days=0)
-    server = make_server("--tls-cert", cert, "--tls-key", key, env=files.environment())
+def test_expired_client_facing_certificate_can_be_replaced(make_server, credentials, tmp_path):
+    cert, key = issue_certificate(credentials, tmp_path / "server", "IP:127.0.0.1", days=0)
+    server = make_server("--tls-cert", cert, "--tls-key", key, env=credentials.environment())
     server.spawn()
     server.wait_ports()
     assert "clients will reject it" in server.log()
     for port in (server.http_port, server.grpc_port):
         with pytest.raises(ssl.SSLCertVerificationError, match="expired"):
-            ssl.get_server_certificate((server.host, port), ca_certs=files.ca_cert)
-    issue(files, tmp_path / "server", "IP:127.0.0.1")
+            ssl.get_server_certificate((server.host, port), ca_certs=credentials.ca_cert)
+    issue_certificate(credentials, tmp_path / "server", "IP:127.0.0.1")
     server.wait_ready()
     server.admin("status")
     expiry = gauge(server, "certificate_expiry_timestamp_seconds", "client")
@@ -93,15 +101,15 @@ def test_expired_client_certificate_can_be_replaced(make_server, files, tmp_path
 
 
 def test_rotation_under_load_fails_no_request(binary, start_cluster, tmp_path):
-    cluster, files = start_cluster("cluster", 3)
+    cluster, credentials = start_cluster("cluster", 3)
     nodes = cluster.nodes
     create_collection(nodes[0], shard_number=3, replication_factor=3)
     with expect_no_errors(nodes[:2]):
-        files.cert.write_text(files.cert.read_text()[:300])
+        credentials.cert.write_text(credentials.cert.read_text()[:300])
         wait_until("the failure", lambda: all(gauge(n, "reload_failed", "node") for n in nodes))
-        with reloading(nodes, "node", "client"):
-            files.renew()
-        rotate_ca(nodes, files, Credentials(binary, tmp_path / "next"))
+        with expect_reload(nodes, "node", "client"):
+            credentials.renew()
+        rotate_ca(nodes, credentials, Credentials(binary, tmp_path / "next"))
         assert not any(gauge(node, "reload_failed", "node") for node in nodes)
         # The restarted node has seen only the new CA, and all its connections are new.
         nodes[2].restart()
@@ -109,11 +117,17 @@ def test_rotation_under_load_fails_no_request(binary, start_cluster, tmp_path):
     cluster.check_replicas()
 
 
-def test_foreign_node_cannot_join(tls_server, foreign, files, make_server):
-    # It trusts the cluster's CA, so only the cluster's own check can keep it out.
-    foreign.ca_cert.write_text(foreign.ca_cert.read_text() + files.ca_cert.read_text())
+def test_node_with_a_certificate_from_another_ca_cannot_join(
+    tls_server, other_ca_credentials, credentials, make_server
+):
+    # The joining node trusts the cluster's CA, so the rejection must come from the cluster.
+    other_ca_credentials.ca_cert.write_text(
+        other_ca_credentials.ca_cert.read_text() + credentials.ca_cert.read_text()
+    )
     flags = ["--internal-listen", "127.0.0.1:0", "--join", tls_server.ports["internal"]]
-    intruder = make_server(*flags, env=foreign.environment() | {"VECTRON_API_KEY": files.api_key})
-    intruder.spawn()
-    wait_until("a rejection", lambda: "unknown ca" in intruder.log())
+    joining_node = make_server(
+        *flags, env=other_ca_credentials.environment() | {"VECTRON_API_KEY": credentials.api_key}
+    )
+    joining_node.spawn()
+    wait_until("a rejection", lambda: "unknown ca" in joining_node.log())
     assert len(tls_server.admin("status")["workers"]) == 1

@@ -26,13 +26,13 @@ def all_points(server):
     return {each["id"]: each for each in page["points"]}
 
 
-def test_drill(binary, run, start_cluster, target_url, tmp_path):
+def test_disaster_recovery_drill(binary, run, start_cluster, target_url, tmp_path):
     def backup(node, *args):
         completed = run("backup", *args, "--url", node.http_url, env=node.env, timeout_s=120)
         assert completed.returncode == 0, completed.stdout + completed.stderr
 
     target = f"--backup-target=default={target_url}"
-    cluster, files = start_cluster("original", 3, target, env=local_minio.CREDENTIALS)
+    cluster, credentials = start_cluster("original", 3, target, env=local_minio.CREDENTIALS)
     nodes = cluster.nodes
     create_collection(nodes[0], shard_number=3, replication_factor=3)
     call(nodes[0], "PUT", POINTS, {"points": [point(i) for i in range(INITIAL_COUNT)]})
@@ -40,7 +40,7 @@ def test_drill(binary, run, start_cluster, target_url, tmp_path):
     with expect_no_errors(nodes, first_id=INITIAL_COUNT) as acknowledged:
         before_backup = {*range(INITIAL_COUNT), *acknowledged}
         backup(nodes[0], "create", "under-load")
-        rotate_ca(nodes, files, Credentials(binary, tmp_path / "next"))
+        rotate_ca(nodes, credentials, Credentials(binary, tmp_path / "next"))
     backup(nodes[1], "create", "final")
     original = all_points(nodes[2])
     assert original.keys() == {*range(INITIAL_COUNT), *acknowledged}

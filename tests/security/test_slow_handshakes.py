@@ -22,7 +22,9 @@ def is_closed_by_peer(connection):
 
 
 @pytest.mark.parametrize("flag", ["--peers", "--discovery"])
-def test_starting_node_does_not_pile_up_connections_to_a_slow_peer(binary, files, tmp_path, flag):
+def test_starting_node_does_not_pile_up_connections_to_a_slow_peer(
+    binary, credentials, tmp_path, flag
+):
     with contextlib.ExitStack() as stack:
         peer = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         peer.settimeout(60)
@@ -30,7 +32,7 @@ def test_starting_node_does_not_pile_up_connections_to_a_slow_peer(binary, files
         flags = [f"--internal-listen={own}", f"--peers={own},{absent}"]
         flags += [f"{flag}=127.0.0.1:{peer.getsockname()[1]}"]
         server = vectron_process.Server(
-            binary, tmp_path / "data", tmp_path / "log", flags, files.environment()
+            binary, tmp_path / "data", tmp_path / "log", flags, credentials.environment()
         )
         stack.callback(server.kill9)
         server.spawn()

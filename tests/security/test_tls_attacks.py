@@ -8,7 +8,7 @@ import ssl
 import grpc
 import hpack
 import pytest
-from tls_support import NODE_NAME, POINTS, expect_no_errors, issue
+from tls_support import NODE_NAME, POINTS, expect_no_errors, issue_certificate
 
 PORTS = ["http", "grpc", "internal"]
 HEALTH = "/grpc.health.v1.Health/Check"
@@ -25,11 +25,11 @@ def dial(server, port):
     return socket.create_connection((server.host, int(server.ports[port].rpartition(":")[2])), 30)
 
 
-def handshake(server, port, ca_cert, name="localhost", pair=None):
+def handshake(server, port, ca_cert, name="localhost", cert_and_key=None):
     context = ssl.create_default_context(cafile=ca_cert)
     context.set_alpn_protocols(["http/1.1" if port == "http" else "h2"])
-    if pair:
-        context.load_cert_chain(*pair)
+    if cert_and_key:
+        context.load_cert_chain(*cert_and_key)
     return context.wrap_socket(dial(server, port), server_hostname=name)
 
 
@@ -38,52 +38,69 @@ def frame(kind, flags, stream, payload=b""):
 
 
 @pytest.mark.parametrize("port", PORTS)
-def test_clients_can_verify_the_server(tls_server, files, foreign, port):
-    handshake(tls_server, port, files.ca_cert, pair=(files.cert, files.key)).close()
+def test_clients_can_verify_the_server(tls_server, credentials, other_ca_credentials, port):
+    handshake(
+        tls_server, port, credentials.ca_cert, cert_and_key=(credentials.cert, credentials.key)
+    ).close()
     with pytest.raises(ssl.SSLCertVerificationError, match="Hostname mismatch"):
-        handshake(tls_server, port, files.ca_cert, "other.example")
+        handshake(tls_server, port, credentials.ca_cert, "other.example")
     with pytest.raises(ssl.SSLCertVerificationError, match="local issuer|self-signed"):
-        handshake(tls_server, port, foreign.ca_cert)
+        handshake(tls_server, port, other_ca_credentials.ca_cert)
 
 
-def test_internal_port_accepts_only_node_certificates(tls_server, files, foreign, tmp_path):
-    def first_frame(pair):
-        with handshake(tls_server, "internal", files.ca_cert, NODE_NAME, pair) as connection:
+def test_internal_port_accepts_only_node_certificates(
+    tls_server, credentials, other_ca_credentials, tmp_path
+):
+    def first_frame_type(cert_and_key):
+        with handshake(
+            tls_server, "internal", credentials.ca_cert, NODE_NAME, cert_and_key
+        ) as connection:
             return connection.recv(9)[3]
 
-    assert first_frame(issue(files, tmp_path / "node", f"DNS:{NODE_NAME}")) == SETTINGS
-    for alert, pair in [
+    assert (
+        first_frame_type(issue_certificate(credentials, tmp_path / "node", f"DNS:{NODE_NAME}"))
+        == SETTINGS
+    )
+    for alert, cert_and_key in [
         ("CERTIFICATE_REQUIRED", None),
-        ("UNKNOWN_CA", (foreign.cert, foreign.key)),
-        ("CERTIFICATE_EXPIRED", issue(files, tmp_path / "expired", f"DNS:{NODE_NAME}", days=0)),
+        ("UNKNOWN_CA", (other_ca_credentials.cert, other_ca_credentials.key)),
+        (
+            "CERTIFICATE_EXPIRED",
+            issue_certificate(credentials, tmp_path / "expired", f"DNS:{NODE_NAME}", days=0),
+        ),
         # These are signed by the cluster's own CA, and have the node name as their common name.
-        ("BAD_CERTIFICATE", issue(files, tmp_path / "client", "DNS:app.example")),
-        ("BAD_CERTIFICATE", issue(files, tmp_path / "address", "IP:127.0.0.1")),
-        ("BAD_CERTIFICATE", issue(files, tmp_path / "wildcard", "DNS:*.vectron.internal")),
+        ("BAD_CERTIFICATE", issue_certificate(credentials, tmp_path / "client", "DNS:app.example")),
+        ("BAD_CERTIFICATE", issue_certificate(credentials, tmp_path / "address", "IP:127.0.0.1")),
+        (
+            "BAD_CERTIFICATE",
+            issue_certificate(credentials, tmp_path / "wildcard", "DNS:*.vectron.internal"),
+        ),
     ]:
         with pytest.raises(ssl.SSLError, match=alert):
-            first_frame(pair)
+            first_frame_type(cert_and_key)
 
 
-def test_api_key_and_node_certificate_do_not_replace_each_other(tls_server, files):
+def test_api_key_and_node_certificate_do_not_replace_each_other(tls_server, credentials):
     def code_of(port, method, channel_credentials, metadata):
         with grpc.secure_channel(tls_server.ports[port], channel_credentials) as channel:
             with pytest.raises(grpc.RpcError) as raised:
                 channel.unary_unary(method)(b"", timeout=30, metadata=metadata)
             return raised.value.code()
 
-    roots = files.ca_cert.read_bytes()
+    roots = credentials.ca_cert.read_bytes()
     anonymous = grpc.ssl_channel_credentials(roots)
-    node = grpc.ssl_channel_credentials(roots, files.key.read_bytes(), files.cert.read_bytes())
-    key = [("api-key", files.api_key)]
+    node = grpc.ssl_channel_credentials(
+        roots, credentials.key.read_bytes(), credentials.cert.read_bytes()
+    )
+    key = [("api-key", credentials.api_key)]
     assert code_of("internal", HEALTH, anonymous, key) == grpc.StatusCode.UNAVAILABLE
     listing = "/vectron.v1.Vectron/ListCollections"
     assert code_of("grpc", listing, node, []) == grpc.StatusCode.UNAUTHENTICATED
 
 
-def test_plaintext_rest_gets_a_tls_required_error(tls_server, files):
+def test_plaintext_rest_gets_a_tls_required_error(tls_server, credentials):
     with contextlib.closing(http.client.HTTPConnection(tls_server.ports["http"])) as connection:
-        connection.request("GET", "/collections", headers={"api-key": files.api_key})
+        connection.request("GET", "/collections", headers={"api-key": credentials.api_key})
         response = connection.getresponse()
         assert response.status == 400 and b"this port requires TLS" in response.read()
 
@@ -95,14 +112,24 @@ def test_plaintext_grpc_gets_a_tls_required_error(tls_server, port):
             channel.unary_unary(HEALTH)(b"", timeout=30)
 
 
-def test_commands_use_tls(tls_server, files, foreign, run, vectors):
-    status = ["admin", "status", "--server", tls_server.grpc_address, "--api-key", files.api_key]
-    assert run(*status, "--ca-cert", files.ca_cert).returncode == 0
+def test_commands_use_tls(tls_server, credentials, other_ca_credentials, run, vectors):
+    status = [
+        "admin",
+        "status",
+        "--server",
+        tls_server.grpc_address,
+        "--api-key",
+        credentials.api_key,
+    ]
+    assert run(*status, "--ca-cert", credentials.ca_cert).returncode == 0
     for flags, error in [
         ([], "this port requires TLS"),
-        (["--ca-cert", files.key], "no PEM certificate"),
-        (["--ca-cert", foreign.ca_cert, "--timeout=0.3"], "not signed by --ca-cert"),
-        (["--ca-cert", files.ca_cert, "--tls-server-name=x", "--timeout=0.3"], "lacks this name"),
+        (["--ca-cert", credentials.key], "no PEM certificate"),
+        (["--ca-cert", other_ca_credentials.ca_cert, "--timeout=0.3"], "not signed by --ca-cert"),
+        (
+            ["--ca-cert", credentials.ca_cert, "--tls-server-name=x", "--timeout=0.3"],
+            "lacks this name",
+        ),
     ]:
         completed = run(*status, *flags)
         assert completed.returncode != 0 and error in completed.stderr, completed.stderr
@@ -120,30 +147,30 @@ def test_stalled_handshakes_are_closed(tls_server):
 
 
 @pytest.mark.parametrize("length, status", [(50_000_000, b"401"), (10**12, b"413")])
-def test_large_body_is_rejected_before_it_is_sent(tls_server, files, length, status):
-    with handshake(tls_server, "http", files.ca_cert) as connection:
+def test_large_body_is_rejected_before_it_is_sent(tls_server, credentials, length, status):
+    with handshake(tls_server, "http", credentials.ca_cert) as connection:
         head = f"PUT {POINTS} HTTP/1.1\r\nHost: h\r\nContent-Length: {length}\r\n\r\n"
         connection.sendall(head.encode())
         assert connection.recv(100).split()[1] == status
 
 
-def test_large_grpc_message_without_a_key_is_rejected(tls_server, files):
-    roots = grpc.ssl_channel_credentials(files.ca_cert.read_bytes())
+def test_large_grpc_message_without_a_key_is_rejected(tls_server, credentials):
+    roots = grpc.ssl_channel_credentials(credentials.ca_cert.read_bytes())
     with grpc.secure_channel(tls_server.grpc_address, roots) as channel:
         with pytest.raises(grpc.RpcError) as raised:
             channel.unary_unary("/vectron.v1.Vectron/StoreVector")(bytes(30 << 20), timeout=30)
     assert raised.value.code() == grpc.StatusCode.UNAUTHENTICATED
 
 
-def test_rapid_reset_ends_the_connection(tls_server, files):
+def test_rapid_reset_ends_the_connection(tls_server, credentials):
     """CVE-2023-44487: opens streams and cancels them at once."""
     fields = {":method": "POST", ":scheme": "https", ":path": HEALTH, ":authority": "h"}
     fields["content-type"] = "application/grpc"
-    # Never-indexed fields leave the header table alone, so the block can be repeated.
+    # Never-indexed fields do not change the HPACK dynamic table, so the block can be repeated.
     block = hpack.Encoder().encode([(name, value, True) for name, value in fields.items()])
     cancel = (8).to_bytes(4)
     received = b""
-    with handshake(tls_server, "grpc", files.ca_cert) as connection:
+    with handshake(tls_server, "grpc", credentials.ca_cert) as connection:
         connection.sendall(b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n" + frame(SETTINGS, 0, 0))
         with contextlib.suppress(OSError):
             for first in range(1, 60_000, 2_000):

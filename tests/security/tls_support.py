@@ -11,14 +11,14 @@ NODE_NAME = "node.vectron.internal"
 POINTS = "/collections/load/points"
 
 
-def wait_until(what, condition):
+def wait_until(description, condition):
     deadline = time.monotonic() + 60
     while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        assert time.monotonic() < deadline, f"timed out waiting for {description}"
         time.sleep(0.02)
 
 
-def issue(authority, stem, names, days=1):
+def issue_certificate(authority, stem, names, days=1):
     """Returns the paths of a new certificate and its key. With `days=0`, it has expired."""
     cert, key = stem.with_suffix(".crt"), stem.with_suffix(".key")
     request = subprocess.check_output(
@@ -39,7 +39,7 @@ def replace(path, text):
 
 
 @contextlib.contextmanager
-def reloading(servers, *kinds):
+def expect_reload(servers, *kinds):
     """Waits after the block until every server has loaded new certificates of these kinds."""
     lines = [(server, f"loaded the {kind} certificate") for server in servers for kind in kinds]
     before = [server.log().count(line) for server, line in lines]
@@ -47,15 +47,15 @@ def reloading(servers, *kinds):
     wait_until("a reload", lambda: all(s.log().count(t) > n for (s, t), n in zip(lines, before)))
 
 
-def rotate_ca(servers, files, new):
-    """Moves `servers`, which use the Credentials `files`, to `new` as in the security guide."""
-    with reloading(servers, "node"):
-        replace(files.ca_cert, files.ca_cert.read_text() + new.ca_cert.read_text())
-    with reloading(servers, "node", "client"):
-        replace(files.key, new.key.read_text())
-        replace(files.cert, new.cert.read_text())
-    with reloading(servers, "node"):
-        replace(files.ca_cert, new.ca_cert.read_text())
+def rotate_ca(servers, credentials, new):
+    """Rotates `servers` from `credentials` to `new`, following the security guide."""
+    with expect_reload(servers, "node"):
+        replace(credentials.ca_cert, credentials.ca_cert.read_text() + new.ca_cert.read_text())
+    with expect_reload(servers, "node", "client"):
+        replace(credentials.key, new.key.read_text())
+        replace(credentials.cert, new.cert.read_text())
+    with expect_reload(servers, "node"):
+        replace(credentials.ca_cert, new.ca_cert.read_text())
 
 
 def call(server, method, path, body=None):

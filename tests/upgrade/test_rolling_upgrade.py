@@ -1,8 +1,8 @@
 """A cluster under load moves to the next cluster version, one node at a time.
 
 By default the old release is the binary under test with `--cluster-version-max 1`. Set
-VECTRON_OLD_BINARY to start from another build, which must support cluster version 1. It gets the
-same flag.
+VECTRON_OLD_BINARY to start from another build, which must support cluster version 1. That build is
+started with the same flag.
 """
 
 import concurrent.futures
@@ -23,10 +23,10 @@ EXIT_BAD_DATA = 4
 EXIT_REJECTED = 5
 
 
-def wait_until(condition, what, timeout_s=30):
+def wait_until(condition, description, timeout_s=30):
     deadline = time.monotonic() + timeout_s
     while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
+        assert time.monotonic() < deadline, f"timed out waiting for {description}"
         time.sleep(0.02)
 
 
@@ -35,7 +35,7 @@ def gauge(node, name):
 
 
 def versions(node):
-    """Returns the cluster version and the sorted highest versions of the nodes."""
+    """Returns the cluster version and a sorted list of each node's highest supported version."""
     status = node.admin("status")
     return status["cluster_version"], sorted(w["version_max"] for w in status["workers"])
 
@@ -150,7 +150,7 @@ def test_rolling_upgrade_under_load(old_cluster, old_binary, binary, run, tmp_pa
         restart(second, binary, pin_version=False)
         assert versions(first) == (1, [1, newest, newest])
 
-        # Not even an upgraded node accepts the feature yet.
+        # The cluster is still at version 1, so even an upgraded node rejects a version 2 feature.
         status, response = first.http("POST", GATED_ROUTE, CREATE_ALIAS)
         assert status == 400, response
         assert "requires cluster version 2" in response["status"]["error"]

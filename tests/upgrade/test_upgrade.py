@@ -76,8 +76,8 @@ def check_catalog(server, model):
     assert server.http("POST", "/collections/notes/points/query", body)[0] == 400
 
 
-def as_returned(points):
-    """REST returns the cosine vector "text" with unit length."""
+def with_normalized_vectors(points):
+    """Normalizes the cosine vector "text" of each point, as REST responses do."""
 
     def convert(point):
         if not isinstance(point["vector"], dict) or "text" not in point["vector"]:
@@ -91,9 +91,9 @@ def as_returned(points):
 
 def check_points(server, model):
     for collection, points in model.points.items():
-        assert scroll(server, collection) == as_returned(points)
+        assert scroll(server, collection) == with_normalized_vectors(points)
     for alias, collection in model.aliases.items():
-        assert scroll(server, alias) == as_returned(model.points[collection])
+        assert scroll(server, alias) == with_normalized_vectors(model.points[collection])
 
 
 def check_filters(server, model):

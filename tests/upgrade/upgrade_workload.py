@@ -101,7 +101,7 @@ class Workload:
         self.server = server
         self.points = {"docs": {}, "notes": {}}  # collection -> id -> point
         self.aliases = {}
-        # These three describe "docs".
+        # The id sets, payload indexes and metadata of the collection "docs".
         self.id_sets = {}
         self.payload_indexes = {}
         self.metadata = dict(DOCS_CONFIG["metadata"])
