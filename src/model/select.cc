@@ -7,8 +7,8 @@
 namespace vectron {
 namespace {
 
-// A union with more paths than this selects the whole payload, because the paths are prepared again
-// for each record.
+// A union with more paths than this selects the whole payload, because projection builds a trie of
+// the paths for each record.
 constexpr size_t kUnionPathsMax = 256;
 
 // Returns the paths in `exclude` that lie in top-level fields that `select` does not read.
@@ -61,10 +61,11 @@ Select SelectPaths(std::vector<PayloadPath> paths) {
 Select UnionOf(Select a, const Select& b) {
   AddSelectedPayload(b, &a);
   std::vector<std::string>& names = a.vector_names;
-  const bool has_all = (a.vectors && names.empty()) || (b.vectors && b.vector_names.empty());
+  const bool selects_all_vectors =
+      (a.vectors && names.empty()) || (b.vectors && b.vector_names.empty());
   a.vectors |= b.vectors;
   names.insert(names.end(), b.vector_names.begin(), b.vector_names.end());
-  if (has_all) names.clear();
+  if (selects_all_vectors) names.clear();
   std::sort(names.begin(), names.end());
   names.erase(std::unique(names.begin(), names.end()), names.end());
   return a;

@@ -13,12 +13,13 @@ namespace vectron {
 // Selects the payload values at `paths`; no payload if there are no paths.
 Select SelectPaths(std::vector<PayloadPath> paths);
 
-// A selection that covers both arguments, with its vector names sorted. It may cover more.
+// Returns a selection that includes at least everything that `a` or `b` selects. Its vector names
+// are sorted.
 Select UnionOf(Select a, const Select& b);
 
 // Removes the unselected fields from `payload` (a JSON object, or "" for none). Array elements
-// keep their positions, so every selected path leads to the same values as before. Fails with
-// the error of this thread's budget.
+// keep their positions, so every selected path leads to the same values as before. Fails if this
+// thread's budget (base/budget.h) is exceeded.
 StatusOr<std::string> ProjectPayload(std::string_view payload, const Select& select);
 
 }  // namespace vectron

@@ -7,15 +7,15 @@
 namespace vectron {
 namespace {
 
-constexpr std::string_view kProjected = R"({"a":[1,{"x":2,"y":3},[4,5]],"b":{"x":6},"c":7})";
+constexpr std::string_view kSelectPayload = R"({"a":[1,{"x":2,"y":3},[4,5]],"b":{"x":6},"c":7})";
 
 TEST(SelectTest, ProjectionDropsUnselectedFields) {
   const PayloadPath a = *PayloadPath::Parse("a");
   const PayloadPath c = *PayloadPath::Parse("c");
-  EXPECT_EQ(*ProjectPayload(kProjected, SelectPaths({c})), R"({"c":7})");
-  EXPECT_EQ(*ProjectPayload(kProjected, {.payload = true, .payload_exclude = {a, c}}),
+  EXPECT_EQ(*ProjectPayload(kSelectPayload, SelectPaths({c})), R"({"c":7})");
+  EXPECT_EQ(*ProjectPayload(kSelectPayload, {.payload = true, .payload_exclude = {a, c}}),
             R"({"b":{"x":6}})");
-  EXPECT_EQ(*ProjectPayload(kProjected, SelectPaths({})), "");
+  EXPECT_EQ(*ProjectPayload(kSelectPayload, SelectPaths({})), "");
 }
 
 TEST(SelectTest, UnionPreservesClientSelection) {
@@ -28,14 +28,14 @@ TEST(SelectTest, UnionPreservesClientSelection) {
   }
   for (const PayloadPath& path : paths) {
     SCOPED_TRACE(path.ToString());
-    const std::vector<PayloadPath> one = {path};
+    const std::vector<PayloadPath> single_path = {path};
     for (const Select& other : others) {
-      const Select including = UnionOf(other, SelectPaths(one));
-      EXPECT_EQ(*SelectFromPayload(*ProjectPayload(kProjected, including), one),
-                *SelectFromPayload(kProjected, one));
-      const Select excluding = UnionOf(other, {.payload = true, .payload_exclude = one});
-      EXPECT_EQ(*RemoveFromPayload(*ProjectPayload(kProjected, excluding), one),
-                *RemoveFromPayload(kProjected, one));
+      const Select including = UnionOf(other, SelectPaths(single_path));
+      EXPECT_EQ(*SelectFromPayload(*ProjectPayload(kSelectPayload, including), single_path),
+                *SelectFromPayload(kSelectPayload, single_path));
+      const Select excluding = UnionOf(other, {.payload = true, .payload_exclude = single_path});
+      EXPECT_EQ(*RemoveFromPayload(*ProjectPayload(kSelectPayload, excluding), single_path),
+                *RemoveFromPayload(kSelectPayload, single_path));
     }
   }
 }

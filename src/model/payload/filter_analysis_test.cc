@@ -131,7 +131,7 @@ TEST(FilterAnalysisTest, RejectsInvalidTextAnalysis) {
   std::string fields = R"({"text_analysis":{"a":{})";
   for (int i = 0; i < 300; ++i) fields += fmt::format(R"(,"{}":{{}})", i);
   EXPECT_THAT(std::string(CompileLoggedJson(fields + "}}", FilterVersion::kV2).status().message()),
-              HasSubstr("too too_many_tokens members"));
+              HasSubstr("too many members"));
   std::string too_many_tokens;
   for (size_t i = 0; i <= kFilterTokensMax; ++i) too_many_tokens += fmt::format("{} ", i);
   EXPECT_FALSE(

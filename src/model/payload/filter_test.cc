@@ -102,12 +102,12 @@ TEST(FilterTest, VersionOneSemanticsAreUnchanged) {
 }
 
 TEST(FilterTest, VersionTwoSemanticsAreUnchanged) {
-  const std::pair<const char*, const char*> found_since_v3[] = {
+  const std::pair<const char*, const char*> matches_since_v3[] = {
       {"API를 호출", "api"}, {"ＡＩ", "ai"},
       {"ai", "ＡＩ"},        {"ﾃﾞｰﾀ", "データ"},
       {"ﬁle", "file"},       {"ประเทศไทย", "ไทย"},
       {"日本語", "語"},      {"メールアドレス", "アドレス"}};
-  for (const auto& [text, query] : found_since_v3) {
+  for (const auto& [text, query] : matches_since_v3) {
     const std::string payload = fmt::format(R"({{"a":"{}"}})", text);
     for (const char* const kind : {"text", "phrase"}) {
       const std::string filter =
@@ -202,7 +202,7 @@ TEST(FilterTest, NestedConditionsMustMatchSameObject) {
                        people);
   };
   EXPECT_TRUE(ConditionMatches(nested(300'000)));
-  EXPECT_FALSE(ConditionMatches(nested(400'000)));  // Only the other object has that many.
+  EXPECT_FALSE(ConditionMatches(nested(400'000)));  // Only Pankow has more than 400,000.
   EXPECT_TRUE(FieldMatches("parts[].people", R"("range":{"gt":400000})"));
   EXPECT_TRUE(FieldMatches("parts[0].rivers", R"("match":{"value":"Spree"})"));
   EXPECT_FALSE(FieldMatches("parts.people", R"("range":{"gt":0})"));
@@ -272,9 +272,9 @@ TEST(FilterTest, ErrorsIncludeLocation) {
               HasSubstr("filter.must[0].match.any[1]: expected a string"));
   EXPECT_THAT(message(R"({"must":{"has_id":[1,-1]}})"),
               HasSubstr("must.has_id[1]: expected an id"));
-  std::string many = R"({"must":{"has_id":[0)";
-  for (int i = 0; i < 1'000'000; ++i) many += ",1";
-  EXPECT_EQ(ReasonOf(ParseFilterJson(many + "]}}").status()), Reason::kLimitExceeded);
+  std::string too_many_ids = R"({"must":{"has_id":[0)";
+  for (int i = 0; i < 1'000'000; ++i) too_many_ids += ",1";
+  EXPECT_EQ(ReasonOf(ParseFilterJson(too_many_ids + "]}}").status()), Reason::kLimitExceeded);
   EXPECT_THAT(message(R"({"musst":[]})"), HasSubstr("'musst' is not supported"));
   // These must be rejected instead of matching every point.
   EXPECT_THAT(message(R"({"must_not":[{"has_id":null}]})"), HasSubstr("'has_id' is null"));

@@ -7,8 +7,9 @@
 #include "model/payload/filter.h"
 #include "model/payload/predicate.h"
 
-// The semantics of FilterVersion::kV1, used only to replay old Raft log entries. Do not fix their
-// bugs: a replay must reach the result that was acknowledged and that other replicas hold.
+// The semantics of FilterVersion::kV1, used only to replay old Raft log entries. Do not fix bugs in
+// these functions: a replay must reach the result that was acknowledged and that other replicas
+// hold.
 
 namespace vectron::filter_v1 {
 

@@ -49,13 +49,13 @@ std::string_view NameOf(std::span<const Name<Enum>> names, Enum value) {
 template <typename Enum>
 StatusOr<Enum> FromName(std::string_view what, std::span<const Name<Enum>> names,
                         std::string_view name) {
-  std::vector<std::string_view> all;
+  std::vector<std::string_view> valid_names;
   for (const auto& entry : names) {
     if (entry.name == name) return entry.value;
-    all.push_back(entry.name);
+    valid_names.push_back(entry.name);
   }
-  return InvalidArgument(
-      fmt::format("'{}' is not a valid {}; expected one of {}", name, what, fmt::join(all, ", ")));
+  return InvalidArgument(fmt::format("'{}' is not a valid {}; expected one of {}", name, what,
+                                     fmt::join(valid_names, ", ")));
 }
 
 struct Language {
@@ -84,18 +84,18 @@ constexpr Language kLanguages[] = {
 };
 
 // Validates `*name`, and replaces a language code with the language's name.
-Status NormalizeLanguage(std::string_view what, bool Language::*has, std::string* name) {
-  std::vector<std::string_view> all;
+Status NormalizeLanguage(std::string_view what, bool Language::*is_supported, std::string* name) {
+  std::vector<std::string_view> valid_names;
   for (const Language& language : kLanguages) {
-    if (!(language.*has)) continue;
+    if (!(language.*is_supported)) continue;
     if (*name == language.name || *name == language.code) {
       *name = language.name;
       return OkStatus();
     }
-    all.push_back(language.name);
+    valid_names.push_back(language.name);
   }
   return InvalidArgument(fmt::format("no {} are available for language '{}'; expected one of {}",
-                                     what, *name, fmt::join(all, ", ")));
+                                     what, *name, fmt::join(valid_names, ", ")));
 }
 
 void SortUnique(std::vector<std::string>* list) {
@@ -156,7 +156,7 @@ Status CheckOptions(const PayloadIndex& index) {
   return OkStatus();
 }
 
-size_t TextBytes(std::string_view field, const PayloadIndex& index) {
+size_t SchemaEntryBytes(std::string_view field, const PayloadIndex& index) {
   size_t bytes = field.size();
   for (const std::string& word : index.text.stopwords) bytes += word.size();
   return bytes;
@@ -202,11 +202,11 @@ Status NormalizePayloadIndex(PayloadIndex* index) {
 
 Status PutPayloadIndex(const std::string& field, PayloadIndex index, PayloadSchema* schema) {
   size_t count = 1;
-  size_t bytes = TextBytes(field, index);
-  for (const auto& [other, present] : *schema) {
+  size_t bytes = SchemaEntryBytes(field, index);
+  for (const auto& [other, other_index] : *schema) {
     if (other == field) continue;
     ++count;
-    bytes += TextBytes(other, present);
+    bytes += SchemaEntryBytes(other, other_index);
   }
   if (count > kPayloadIndexesMax) {
     return MakeError(

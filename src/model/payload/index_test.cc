@@ -7,17 +7,17 @@ namespace vectron {
 namespace {
 
 TEST(PayloadIndexTest, EquivalentDefinitionsNormalizeEqually) {
-  PayloadIndex one{.type = PayloadType::kText};
-  one.text.stopword_languages = {"en", "german", "english"};
-  one.text.stopwords = {"b", "a", "b"};
-  one.text.stemmer = "sv";
-  PayloadIndex other{.type = PayloadType::kText};
-  other.text.stopword_languages = {"de", "english"};
-  other.text.stopwords = {"a", "b"};
-  other.text.stemmer = "swedish";
-  ASSERT_TRUE(NormalizePayloadIndex(&one).ok());
-  ASSERT_TRUE(NormalizePayloadIndex(&other).ok());
-  EXPECT_EQ(one, other);
+  PayloadIndex first{.type = PayloadType::kText};
+  first.text.stopword_languages = {"en", "german", "english"};
+  first.text.stopwords = {"b", "a", "b"};
+  first.text.stemmer = "sv";
+  PayloadIndex second{.type = PayloadType::kText};
+  second.text.stopword_languages = {"de", "english"};
+  second.text.stopwords = {"a", "b"};
+  second.text.stemmer = "swedish";
+  ASSERT_TRUE(NormalizePayloadIndex(&first).ok());
+  ASSERT_TRUE(NormalizePayloadIndex(&second).ok());
+  EXPECT_EQ(first, second);
 }
 
 TEST(PayloadIndexTest, RejectsUnknownEnumValues) {

@@ -18,7 +18,7 @@ class JsonWriter {
   explicit JsonWriter(std::string* out) : out_(out) {}
 
   JsonWriter& Begin(char bracket) {
-    Separate();
+    MaybeAppendComma();
     out_->push_back(bracket);
     return *this;
   }
@@ -27,14 +27,14 @@ class JsonWriter {
     return *this;
   }
   JsonWriter& Key(std::string_view key) {
-    Separate();
+    MaybeAppendComma();
     AppendJsonString(key, out_);
     out_->push_back(':');
     return *this;
   }
 
   JsonWriter& Value(std::string_view text) {
-    Separate();
+    MaybeAppendComma();
     AppendJsonString(text, out_);
     return *this;
   }
@@ -44,7 +44,7 @@ class JsonWriter {
   }
   template <typename T>
   requires std::is_arithmetic_v<T> JsonWriter& Value(T value) {
-    Separate();
+    MaybeAppendComma();
     if constexpr (std::is_same_v<T, bool>) {
       out_->append(value ? "true" : "false");
     } else if constexpr (std::is_floating_point_v<T>) {
@@ -58,7 +58,7 @@ class JsonWriter {
   JsonWriter& Null() { return Raw("null"); }
   // Appends `json`, which must be a serialized JSON value.
   JsonWriter& Raw(std::string_view json) {
-    Separate();
+    MaybeAppendComma();
     out_->append(json);
     return *this;
   }
@@ -66,7 +66,7 @@ class JsonWriter {
  private:
   // Appends a comma if a value precedes. The last character is enough to decide this, because no
   // value ends with '{', '[', ':' or ','.
-  void Separate() {
+  void MaybeAppendComma() {
     if (out_->empty()) return;
     const char last = out_->back();
     if (last != '{' && last != '[' && last != ':' && last != ',') out_->push_back(',');

@@ -17,8 +17,9 @@ inline bool IsIntegral(double number) {
   return number > -0x1p63 && number < 0x1p64 && std::trunc(number) == number;
 }
 
-// Converts to T, clamping to its range. No other T lies between `number` and the result, so a scan
-// of sorted values can start there in either direction.
+// Converts to T, clamping to its range. No value of type T lies strictly between `number` and the
+// result, so the result is a valid starting point for an ascending or descending scan of sorted
+// values.
 template <typename T>
 T SaturatingCast(ExactNumber number) {
   using Range = std::numeric_limits<T>;

@@ -11,8 +11,9 @@ namespace {
 
 using Step = PayloadPath::Step;
 
-// Treats every non-ASCII byte as a letter, so that parsing does not depend on the Unicode version.
-bool IsPlain(char c) {
+// Returns whether `c` is allowed in an unquoted key. Treats every non-ASCII byte as a letter, so
+// that parsing does not depend on the Unicode version.
+bool IsUnquotedKeyChar(char c) {
   return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') || c == '_' ||
          c == '-' || (c & 0x80) != 0;
 }
@@ -30,7 +31,7 @@ class PathParser {
       } else if (Take('[')) {
         VECTRON_RETURN_IF_ERROR(TakeElement(&path));
       } else {
-        return Expected(
+        return SyntaxError(
             "'.', '[' or the end (characters other than letters, digits, '_' and '-' need double "
             "quotes around the key)");
       }
@@ -45,7 +46,7 @@ class PathParser {
     return true;
   }
 
-  Status Expected(std::string_view what) const {
+  Status SyntaxError(std::string_view what) const {
     return InvalidArgument(fmt::format("'{}' is not a valid payload path: expected {} at byte {}",
                                        text_, what, text_.size() - rest_.size()));
   }
@@ -56,11 +57,11 @@ class PathParser {
       const size_t end = std::min(rest_.find_first_of("\"\\"), rest_.size());
       step.key = rest_.substr(0, end);
       rest_.remove_prefix(end);
-      return Take('"') ? OkStatus() : Expected("the closing '\"'");
+      return Take('"') ? OkStatus() : SyntaxError("the closing '\"'");
     }
-    const auto* end = std::find_if_not(rest_.begin(), rest_.end(), IsPlain);
+    const auto* end = std::find_if_not(rest_.begin(), rest_.end(), IsUnquotedKeyChar);
     const auto size = static_cast<size_t>(end - rest_.begin());
-    if (size == 0) return Expected("a key");
+    if (size == 0) return SyntaxError("a key");
     step.key = rest_.substr(0, size);
     rest_.remove_prefix(size);
     return OkStatus();
@@ -74,9 +75,9 @@ class PathParser {
     step.kind = Step::Kind::kElement;
     const char* const begin = rest_.data();
     const auto [end, error] = std::from_chars(begin, begin + rest_.size(), step.element);
-    if (error != std::errc()) return Expected("a number or ']'");
+    if (error != std::errc()) return SyntaxError("a number or ']'");
     rest_.remove_prefix(static_cast<size_t>(end - begin));
-    return Take(']') ? OkStatus() : Expected("']'");
+    return Take(']') ? OkStatus() : SyntaxError("']'");
   }
 
   const std::string_view text_;
@@ -106,7 +107,7 @@ std::string PayloadPath::ToString() const {
       text += "[]";
     } else {
       const bool is_plain =
-          !step.key.empty() && std::all_of(step.key.begin(), step.key.end(), IsPlain);
+          !step.key.empty() && std::all_of(step.key.begin(), step.key.end(), IsUnquotedKeyChar);
       text += text.empty() ? "" : ".";
       text += is_plain ? step.key : fmt::format("\"{}\"", step.key);
     }

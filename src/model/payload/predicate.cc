@@ -66,7 +66,8 @@ bool IsInside(const std::vector<GeoPoint>& ring, const GeoPoint& point) {
   return is_inside;
 }
 
-// Whether the strings among `values` together contain the tokens: all of them, or one for kAny.
+// Returns whether the strings in `values`, taken together, contain all of the predicate's tokens
+// (or, for kAny, at least one).
 bool HasTokens(const MatchText& predicate, std::span<const PayloadValue> values) {
   const std::vector<std::string>& query_tokens = predicate.tokens;
   if (query_tokens.empty()) return false;  // for example, only stop words
@@ -207,7 +208,7 @@ bool AnyValueMatches(const ValuePredicate& predicate, std::span<const PayloadVal
     return HasTokens(*match, values);
   }
   return std::any_of(values.begin(), values.end(), [&](PayloadValue value) {
-    return std::visit([&](const auto& one) { return ValueMatches(one, value, version); },
+    return std::visit([&](const auto& typed) { return ValueMatches(typed, value, version); },
                       predicate);
   });
 }

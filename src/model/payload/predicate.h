@@ -44,8 +44,8 @@ void FlattenArrays(std::vector<PayloadValue>* values);
 // satisfy it, except that the tokens of MatchText::Kind::kAll may be spread over several values.
 bool AnyValueMatches(const ValuePredicate& predicate, std::span<const PayloadValue> values,
                      FilterVersion version);
-// Returns whether `text` has the prefix, substring or phrase. `predicate` must be of one of these
-// kinds.
+// Returns whether `text` contains the prefix, substring or phrase of `predicate`, whose kind must
+// be kPrefix, kSubstring or kPhrase.
 bool HasSequence(const MatchText& predicate, std::string_view text);
 
 // The value of a JSON number; nullopt for other types.
@@ -54,8 +54,8 @@ std::optional<ExactNumber> NumberOf(PayloadValue value);
 // 2.0.
 std::optional<ExactNumber> IntegerOf(PayloadValue value);
 
-// Parses an object such as {"lat": 52.5, "lon": 13.4}. Returns nullopt for other values. Since
-// FilterVersion::kV4, that includes coordinates that are out of range.
+// Parses an object such as {"lat": 52.5, "lon": 13.4}. Returns nullopt for other values and,
+// starting with FilterVersion::kV4, for out-of-range coordinates.
 std::optional<GeoPoint> GeoPointOf(PayloadValue value,
                                    FilterVersion version = FilterVersion::kCurrent);
 // Distances are great-circle distances on a sphere, in meters.

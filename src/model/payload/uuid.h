@@ -11,8 +11,9 @@ namespace vectron {
 // canonicalize ids with this function, so a point has the same id in both.
 std::optional<std::string> CanonicalUuid(std::string_view text);
 
-// Like CanonicalUuid, but for payload values, which may also spell "urn:uuid:" in uppercase. Point
-// ids may not, because a stored string id of that form would become unreachable.
+// Like CanonicalUuid, but for payload values, which may also spell "urn:uuid:" in uppercase. That
+// spelling is not canonicalized in point ids, because an existing point with such a string id would
+// become unreachable.
 std::optional<std::string> CanonicalUuidValue(std::string_view text);
 
 }  // namespace vectron
