@@ -11,11 +11,11 @@ import numpy
 import pytest
 
 MIB = 1 << 20
-LIMIT = 192 * MIB
-LIMIT_ARGS = ["--memory-limit-bytes", str(LIMIT)]
+MEMORY_LIMIT = 192 * MIB
+LIMIT_ARGS = ["--memory-limit-bytes", str(MEMORY_LIMIT)]
 DIMENSION = 2048
 BATCH = 100
-BATCHES_IN_LIMIT = LIMIT // (BATCH * DIMENSION * 4)
+BATCHES_IN_LIMIT = MEMORY_LIMIT // (BATCH * DIMENSION * 4)
 
 
 def wait_for(condition, timeout_s=180):
@@ -51,12 +51,13 @@ def metric(node, name):
 
 @functools.cache
 def vector_tails():
+    """Returns all but the first two components of each vector in a batch, as JSON text."""
     rows = numpy.random.default_rng(1).integers(0, 9, (BATCH, DIMENSION - 2))
     return [",".join(map(str, row)) for row in rows]
 
 
 def upsert(node, batch, name="big"):
-    """(status, response) of writing one batch of distinct vectors; retries on 429."""
+    """Writes one batch of distinct vectors, retrying on 429. Returns (status, response)."""
     points = ",".join(
         f'{{"id":{batch * BATCH + i},"vector":[0.5,{batch / 100},{tail}]}}'
         for i, tail in enumerate(vector_tails())
@@ -95,11 +96,11 @@ def delete(node, ids, name="big"):
 
 
 def assert_stayed_within_limit(node):
-    assert node.memory_bytes("VmHWM") - node.memory_bytes("RssFile") < LIMIT
+    assert node.memory_bytes("VmHWM") - node.memory_bytes("RssFile") < MEMORY_LIMIT
 
 
 def unmask(segment, data):
-    """The content of a Raft log segment, which is stored XORed with a stream (Whiten)."""
+    """Decodes a Raft log segment, which is stored XORed with a pseudorandom byte stream."""
     words = numpy.frombuffer(data + bytes(-len(data) % 8), numpy.uint64)
     mask = numpy.arange(1, len(words) + 1, dtype=numpy.uint64) * 0x9E3779B97F4A7C15
     mask += segment * 0xD1342543DE82EF95 % 2**64
@@ -108,8 +109,8 @@ def unmask(segment, data):
     return (words ^ mask ^ (mask >> 31)).tobytes()
 
 
-def contents(node):
-    """(path, content) of each file in the data directory, except the ballast."""
+def data_files(node):
+    """Yields (path, content) for each file in the data directory, except the ballast files."""
     for path in node.data_dir.rglob("*"):
         if path.is_file() and not path.name.startswith("ballast"):
             with contextlib.suppress(FileNotFoundError):
@@ -122,10 +123,10 @@ def secret(seed, size=100):
     return random.Random(seed).randbytes(size).hex()
 
 
-def file_types_holding(node, text):
+def suffixes_of_files_containing(node, text):
     # Search for fragments, because compression may split the text.
     pieces = [text[i : i + 20].encode() for i in range(0, 100, 20)]
-    return {path.suffix for path, data in contents(node) if any(p in data for p in pieces)}
+    return {path.suffix for path, data in data_files(node) if any(p in data for p in pieces)}
 
 
 def put_texts(node, name, texts):
@@ -142,13 +143,13 @@ def put_texts(node, name, texts):
     )
 
 
-def test_a_full_node_serves_restarts_and_accepts_writes_after_deletes(make_server):
+def test_node_at_memory_limit_serves_reads_and_accepts_writes_after_deletes(make_server):
     node = make_server(*LIMIT_ARGS).start()
     for name in ("big", "other", "dropped"):
         create(node, name)
     count, error = fill(node)
-    assert "--memory-limit-bytes" in error and count * DIMENSION * 4 > LIMIT / 8
-    assert metric(node, "vectron_memory_limit_bytes") == LIMIT
+    assert "--memory-limit-bytes" in error and count * DIMENSION * 4 > MEMORY_LIMIT / 8
+    assert metric(node, "vectron_memory_limit_bytes") == MEMORY_LIMIT
     assert len(call(node, "POST", "big/points/query", {"query": [1] * DIMENSION})["points"]) == 10
     call(node, "DELETE", "dropped")
     assert_stayed_within_limit(node)
@@ -165,7 +166,7 @@ def test_a_full_node_serves_restarts_and_accepts_writes_after_deletes(make_serve
 
 
 def upsert_sparse(node, ids):
-    """(status, response) of writing points with 1,000 indices that no other point has."""
+    """Writes points with 1,000 unique sparse indices each. Returns (status, response)."""
     points = [
         {
             "id": i,
@@ -188,77 +189,80 @@ def test_sparse_vectors_with_unique_indices_stay_within_the_limit(make_server):
 
 def test_a_leader_rejects_a_sparse_write_that_a_follower_cannot_hold(make_cluster):
     cluster = make_cluster(node_args=[[], [], LIMIT_ARGS])
-    node, _, small = cluster.nodes
+    node, _, small_node = cluster.nodes
     call(node, "PUT", "c", {"sparse_vectors": {"s": {}}, "shard_number": 1})
     cluster.wait_healthy()
     shard = cluster.shards()[0]
     ids = {cluster.node_of(r["node_id"]): r["node_id"] for r in shard["replicas"]}
     node.client("admin", "transfer-leader", "--shard", shard["shard_id"], "--to", ids[node])
     status, response = upsert_sparse(node, range(1000))
-    assert status == 507 and f"node {ids[small]} " in response["status"]["error"], response
+    assert status == 507 and f"node {ids[small_node]} " in response["status"]["error"], response
     assert upsert_sparse(node, range(10))[0] == 200
     cluster.check_replicas()
-    assert_stayed_within_limit(small)
+    assert_stayed_within_limit(small_node)
 
 
-def test_a_follower_with_less_memory_than_its_leader_stays_within_it(make_cluster):
+def test_follower_with_less_memory_than_the_leader_stays_within_its_limit(make_cluster):
     cluster = make_cluster(node_args=[[], [], LIMIT_ARGS])
-    node, _, small = cluster.nodes
+    node, _, small_node = cluster.nodes
     create(node, "big")
     cluster.wait_healthy()
     shard = cluster.shards()[0]
     ids = {cluster.node_of(r["node_id"]): r["node_id"] for r in shard["replicas"]}
     node.client("admin", "transfer-leader", "--shard", shard["shard_id"], "--to", ids[node])
-    # While it is down, the others accept more than it can hold.
-    small.stop()
+    # While the follower is down, the other nodes accept more data than fits in its memory.
+    small_node.stop()
     for batch in range(BATCHES_IN_LIMIT):
         assert upsert(node, batch)[0] == 200
-    small.spawn()
-    small.wait_ports()
-    wait_for(lambda: metric(small, "vectron_memory_pressure") > 0)
+    small_node.spawn()
+    small_node.wait_ports()
+    wait_for(lambda: metric(small_node, "vectron_memory_pressure") > 0)
 
     def is_rejected_for_the_follower():
         status, response = upsert(node, 0)
-        return status == 507 and f"node {ids[small]} " in response["status"]["error"]
+        return status == 507 and f"node {ids[small_node]} " in response["status"]["error"]
 
     wait_for(is_rejected_for_the_follower)
     delete(node, range(40 * BATCH, BATCHES_IN_LIMIT * BATCH))
     wait_for(lambda: upsert(node, 0)[0] == 200)
     cluster.check_replicas(timeout_s=180)
-    assert_stayed_within_limit(small)
+    assert_stayed_within_limit(small_node)
 
 
 def test_an_idle_node_reclaims_deleted_and_dropped_data(make_server):
-    deleting, dropping = make_server(name="deleting").start(), make_server(name="dropping").start()
-    create(dropping, "c", size=2)
-    put_texts(dropping, "c", [secret(1)])
-    assert file_types_holding(dropping, secret(1))
-    call(dropping, "DELETE", "c")
+    delete_node, drop_node = (
+        make_server(name="delete_node").start(),
+        make_server(name="drop_node").start(),
+    )
+    create(drop_node, "c", size=2)
+    put_texts(drop_node, "c", [secret(1)])
+    assert suffixes_of_files_containing(drop_node, secret(1))
+    call(drop_node, "DELETE", "c")
 
-    create(deleting, "big")
-    empty_bytes = deleting.memory_bytes("RssAnon")
+    create(delete_node, "big")
+    empty_bytes = delete_node.memory_bytes("RssAnon")
     for batch in range(60):
-        assert upsert(deleting, batch)[0] == 200
+        assert upsert(delete_node, batch)[0] == 200
     data_bytes = 60 * BATCH * DIMENSION * 4
-    delete(deleting, range(60 * BATCH))
-    wait_for(lambda: metric(deleting, 'vectron_compactions_total{outcome="completed"}') > 0)
-    wait_for(lambda: deleting.memory_bytes("RssAnon") < empty_bytes + data_bytes / 2)
-    wait_for(lambda: sum(len(data) for _, data in contents(deleting)) < MIB)
-    wait_for(lambda: not file_types_holding(dropping, secret(1)))
+    delete(delete_node, range(60 * BATCH))
+    wait_for(lambda: metric(delete_node, 'vectron_compactions_total{outcome="completed"}') > 0)
+    wait_for(lambda: delete_node.memory_bytes("RssAnon") < empty_bytes + data_bytes / 2)
+    wait_for(lambda: sum(len(data) for _, data in data_files(delete_node)) < MIB)
+    wait_for(lambda: not suffixes_of_files_containing(drop_node, secret(1)))
 
 
 def test_one_deleted_point_is_erased_within_the_maximum_delay(make_server):
     node = make_server("--compaction-delay-seconds-max", "1").start()
     create(node, "c", size=2)
     put_texts(node, "c", [secret(i) for i in range(100)])
-    assert file_types_holding(node, secret(0))
+    assert suffixes_of_files_containing(node, secret(0))
     delete(node, [0], "c")
-    wait_for(lambda: not file_types_holding(node, secret(0)), timeout_s=50)
-    assert file_types_holding(node, secret(1))
+    wait_for(lambda: not suffixes_of_files_containing(node, secret(0)), timeout_s=50)
+    assert suffixes_of_files_containing(node, secret(1))
 
 
 def test_compact_erases_payloads_on_all_replicas_or_reports_failed_ones(cluster):
-    node, _, absent = cluster.nodes
+    node, _, offline_node = cluster.nodes
     texts = [secret(0), secret(1, 5000), secret(2), secret(3, 5000), secret(4)]
     create(node, "c", size=2, shards=2)
     create(node, "unrelated", size=2)
@@ -274,27 +278,27 @@ def test_compact_erases_payloads_on_all_replicas_or_reports_failed_ones(cluster)
     put_texts(node, "unrelated", ["only in the log"])
     cluster.check_replicas()
     for each in cluster.nodes:
-        assert file_types_holding(each, texts[0]) >= {".sst"}
-        assert file_types_holding(each, texts[1]) >= {".blob"}
+        assert suffixes_of_files_containing(each, texts[0]) >= {".sst"}
+        assert suffixes_of_files_containing(each, texts[1]) >= {".blob"}
 
-    absent_id = next(
+    offline_id = next(
         r["node_id"]
         for r in cluster.shards()[0]["replicas"]
-        if cluster.node_of(r["node_id"]) is absent
+        if cluster.node_of(r["node_id"]) is offline_node
     )
-    absent.kill9()
+    offline_node.kill9()
     delete(node, [0, 1], "c")
     call(node, "POST", "c/points/payload", {"points": [2, 3], "payload": {"text": "new"}})
     failed = node.client("admin", "compact", "--collection", "c", check=False)
     assert failed.returncode != 0
-    assert failed.stderr.count(f"on node {absent_id}:") == 2, failed.stderr
+    assert failed.stderr.count(f"on node {offline_id}:") == 2, failed.stderr
 
-    absent.start()
+    offline_node.start()
     cluster.wait_healthy()
     assert len(node.admin("compact", "--collection", "c")["replicas"]) == 6
     for each in cluster.nodes:
         each.kill9()
-        assert not any(file_types_holding(each, text) for text in texts[:4])
+        assert not any(suffixes_of_files_containing(each, text) for text in texts[:4])
     cluster.up()
     assert call(node, "GET", "c/points/4")["payload"]["text"] == texts[4]
     assert call(node, "GET", "unrelated/points/0")["payload"]["text"] == "only in the log"

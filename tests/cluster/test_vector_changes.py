@@ -62,5 +62,5 @@ def test_vector_changes_survive_killed_nodes(cluster):
         assert count_hits(each, "new", 3) == POINT_COUNT
         assert count_hits(each, "old", 2) == 0
         assert list(send(each, "GET", "/points/1")["vector"]) == ["new"]
-    compared = node.client("admin", "verify", "--collection", "c", timeout_s=120).stdout
-    assert compared.count("equal") == 9 and "DIFFERENT" not in compared
+    verify_output = node.client("admin", "verify", "--collection", "c", timeout_s=120).stdout
+    assert verify_output.count("equal") == 9 and "DIFFERENT" not in verify_output

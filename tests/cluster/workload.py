@@ -18,7 +18,7 @@ DIMENSION = 4
 
 
 class Workload:
-    """Runs clients from `start` until `stop`. Each client always uses the same one of `nodes`.
+    """Runs clients from `start` until `stop`. Each client is pinned to one of `nodes`.
 
     A request without a response after `timeout_s` has an unknown outcome. With `metadata`, a
     MetadataWorkload also runs and adds to the same history.
@@ -29,7 +29,7 @@ class Workload:
         self.clients = clients
         self.seed = seed
         self.timeout_s = timeout_s
-        self.lines = []
+        self.lines = []  # the history, one JSON operation per line
         self.writes = []  # (begin, end) of each acknowledged write
         self.failures = []  # (time, client, error)
         self.incorrect = []  # responses with duplicate or unknown points
@@ -89,7 +89,7 @@ class Workload:
                     node.host, node.fixed_ports["http"], timeout=self.timeout_s
                 )
             try:
-                self._operate(rng, connection)
+                self._run_random_operation(rng, connection)
             except (OSError, http.client.HTTPException) as error:
                 with self._lock:
                     self.failures.append((time.monotonic_ns(), number, repr(error)))
@@ -97,13 +97,13 @@ class Workload:
                 connection = None
                 self._stop.wait(0.05)
 
-    def _operate(self, rng, connection):
+    def _run_random_operation(self, rng, connection):
         point = rng.choice(POINTS)
         roll = rng.random()
         if roll < 0.45:
             self._write(connection, point)
         elif roll < 0.55:
-            self._change(
+            self._send_mutation(
                 connection,
                 {"point": point, "delete": True},
                 "POST",
@@ -119,7 +119,7 @@ class Workload:
         with self._lock:
             value = self._next_value
             self._next_value += 1
-        self._change(
+        self._send_mutation(
             connection,
             {"point": point, "write": value},
             "PUT",
@@ -131,7 +131,7 @@ class Workload:
             },
         )
 
-    def _change(self, connection, entry, method, path, body):
+    def _send_mutation(self, connection, entry, method, path, body):
         entry["begin"] = time.monotonic_ns()
         entry["end"] = None  # unknown outcome until acknowledged
         try:

@@ -21,16 +21,16 @@ def test_open_loop_latency_includes_queueing_behind_a_stall():
     assert all(s.latency_s >= 0.2 and not s.error for s in samples)
 
 
-def test_requests_that_wait_too_long_fail_unsent():
+def test_requests_that_time_out_in_the_queue_fail_without_being_sent():
     samples = Load(lambda _: time.sleep(0.3), 1, 5, rate=100, queue_timeout_s=0.1).run("test")
     assert [bool(s.error) for s in samples[1:]] == [True] * 4
 
 
 def test_closed_loop_uses_all_clients_and_records_request_errors():
-    together = threading.Barrier(4, timeout=60)
+    barrier = threading.Barrier(4, timeout=60)
 
     def send(index):
-        together.wait()
+        barrier.wait()
         if index == 5:
             raise RequestError("rejected")
         return index
@@ -64,7 +64,7 @@ def test_fast_failures_do_not_improve_percentiles():
     ("generator", "machine", "cores", "limited"),
     [(0.9, 3, 16, True), (0.6, 1.9, 2, True), (0.6, 1, 2, False), (0.2, 2, 2, False)],
 )
-def test_generator_limit(generator, machine, cores, limited):
+def test_detects_when_the_load_generator_is_the_bottleneck(generator, machine, cores, limited):
     assert generator_limited(generator, machine, cores) == limited
 
 
@@ -162,7 +162,7 @@ def test_malformed_data_is_rejected(tmp_path, name, words, message):
         dataset.load_texmex(tmp_path, 5)
 
 
-def test_full_plan_alternates_systems_and_uses_true_sizes():
+def test_full_plan_alternates_systems_and_uses_the_actual_data_set_size():
     systems = ["vectron", "milvus"]
     groups = plan.plan(
         plan.PROFILES["full"], 7000, systems, plan.EXPERIMENTS, plan.TOPOLOGIES, plan.TOPOLOGIES

@@ -1,4 +1,4 @@
-"""The comparison harness as a command, against real Vectron processes."""
+"""Runs the comparison harness from the command line against real Vectron processes."""
 
 import contextlib
 import copy
@@ -22,7 +22,7 @@ TINY = (
 
 
 @contextlib.contextmanager
-def started(binary, out, *flags):
+def start_harness(binary, out, *flags):
     command = [ROOT / "scripts" / "run-tool", "compare", "--no-isolation", *TINY]
     command += [f"--binary=vectron={binary}", f"--out={out}", *flags]
     with subprocess.Popen(command, env=os.environ | {"PYTHON": sys.executable}) as process:
@@ -33,26 +33,26 @@ def started(binary, out, *flags):
 
 
 def compare(binary, out, *flags, status=0):
-    with started(binary, out, *flags) as process:
+    with start_harness(binary, out, *flags) as process:
         assert process.wait(600) == status
     return json.loads((out / "results.json").read_text())
 
 
-def script(path, command):
+def write_script(path, command):
     path.write_text(f"#!/bin/sh\n{command}\n")
     path.chmod(0o755)
     return path
 
 
 @pytest.fixture(scope="module")
-def finished(binary, tmp_path_factory):
+def finished_run(binary, tmp_path_factory):
     out = tmp_path_factory.mktemp("compare")
     flags = ["--systems=vectron,weaviate", "--topologies=single,cluster", "--cluster-size=100"]
     return out, compare(binary, out, *flags, "--experiments=ingestion,search,faults")
 
 
-def test_timed_experiments_measure_vectron_and_skip_a_missing_peer(finished):
-    out, document = finished
+def test_timed_experiments_measure_vectron_and_skip_a_system_without_a_binary(finished_run):
+    out, document = finished_run
     cells = document["cells"]
     assert {(c["system"], c["status"]) for c in cells.values()} == {
         ("vectron", "ok"),
@@ -73,15 +73,15 @@ def test_timed_experiments_measure_vectron_and_skip_a_missing_peer(finished):
     assert not (out / "server-data.tmp").exists()
 
 
-def test_publish_writes_sizes_and_losses_and_keeps_other_text(finished, tmp_path):
-    vectron_cell = finished[1]["cells"]["ingestion-vectron-single-200-8x1000"]
+def test_publish_writes_sizes_and_losses_and_keeps_other_text(finished_run, tmp_path):
+    vectron_cell = finished_run[1]["cells"]["ingestion-vectron-single-200-8x1000"]
     milvus_cell = copy.deepcopy(vectron_cell) | {"system": "milvus"}
     milvus_cell["result"]["acknowledged_s"] /= 2
     milvus_cell["result"]["indexed_s"] *= 2
     (tmp_path / "docs").mkdir()
     for name in ("README.md", "docs/comparison.md"):
         (tmp_path / name).write_text((ROOT / name).read_text() + "Closing words.")
-    report.publish(finished[1] | {"cells": {"a": vectron_cell, "b": milvus_cell}}, tmp_path)
+    report.publish(finished_run[1] | {"cells": {"a": vectron_cell, "b": milvus_cell}}, tmp_path)
     text = (tmp_path / "docs" / "comparison.md").read_text()
     losses = text.split("### Where Vectron loses")[1].split("###")[0]
     assert "Last acknowledgement" in losses and "indexed" not in losses
@@ -99,7 +99,7 @@ def test_qdrant_driver_on_the_compatible_rest_api(binary, server, tmp_path):
 
 
 def test_a_server_that_hangs_fails_its_cell(tmp_path):
-    hanging = script(tmp_path / "hanging", "exec sleep 600")
+    hanging = write_script(tmp_path / "hanging", "exec sleep 600")
     (cell,) = compare(hanging, tmp_path, "--cell-timeout=0.5", status=1)["cells"].values()
     assert cell["status"] == "failed" and "timed out" in cell["reason"]
 
@@ -111,20 +111,22 @@ def has_exited(process):
         return True
 
 
-@pytest.mark.parametrize(("number", "status"), [(signal.SIGTERM, 130), (signal.SIGKILL, -9)])
-def test_an_interrupted_run_leaves_no_server_and_resumes(binary, tmp_path, number, status):
-    peer = script(tmp_path / "peer", f"touch {tmp_path}/started; exec sleep 600")
-    flags = ["--systems=vectron,qdrant", f"--binary=qdrant={peer}"]
-    with started(binary, tmp_path, *flags) as process:
-        wait_for("the peer to start", (tmp_path / "started").exists)
+@pytest.mark.parametrize(("signal_number", "status"), [(signal.SIGTERM, 130), (signal.SIGKILL, -9)])
+def test_an_interrupted_run_leaves_no_server_and_resumes(binary, tmp_path, signal_number, status):
+    fake_qdrant = write_script(
+        tmp_path / "fake_qdrant", f"touch {tmp_path}/started; exec sleep 600"
+    )
+    flags = ["--systems=vectron,qdrant", f"--binary=qdrant={fake_qdrant}"]
+    with start_harness(binary, tmp_path, *flags) as process:
+        wait_for("the fake_qdrant to start", (tmp_path / "started").exists)
         (child,) = psutil.Process(process.pid).children()
-        process.send_signal(number)
+        process.send_signal(signal_number)
         assert process.wait(120) == status
-    wait_for("the peer to exit", lambda: has_exited(child))
+    wait_for("the fake_qdrant to exit", lambda: has_exited(child))
     kept, pending = json.loads((tmp_path / "results.json").read_text())["cells"].values()
     assert (kept["status"], pending["status"]) == ("ok", "pending")
 
-    script(peer, "echo bad configuration; exit 3")
+    write_script(fake_qdrant, "echo bad configuration; exit 3")
     first, second = compare(binary, tmp_path, *flags, "--resume", status=1)["cells"].values()
     assert first == kept
     assert "exited with status 3" in second["reason"] and "bad configuration" in second["reason"]

@@ -46,7 +46,7 @@ def shirts(create_collection):
 
 @pytest.fixture
 def noise(cluster, create_collection, tmp_path_factory):
-    """A collection that is just too large to be scanned, with a poor graph of random vectors."""
+    """Random vectors with a low-recall HNSW graph, just above the full-scan size threshold."""
     dimension, rng = 2048, random.Random(1)
     path = tmp_path_factory.mktemp("noise") / "base.bvecs"
     header = dimension.to_bytes(4, "little")

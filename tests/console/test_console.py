@@ -241,7 +241,7 @@ def test_move_and_drain_need_confirmation(page, cluster, create_collection):
     expect(button(page, f"Drain node {target}")).to_be_visible()
 
 
-def test_the_map_shows_a_failover(page, cluster, shirts):
+def test_the_shard_map_shows_a_failover(page, cluster, shirts):
     shard = shards_of(cluster, "shirts")[0]
     victim_id = shard["leader_node_id"]
     victim = cluster.node_of(victim_id)
@@ -330,7 +330,7 @@ def test_backups_use_the_snapshot_routes(page, shirts):
     expect(page.get_by_text("No backups yet")).to_be_visible()
 
 
-def test_the_theme_follows_the_system_until_it_is_chosen(page):
+def test_the_theme_follows_the_system_until_the_user_picks_one(page):
     page.emulate_media(color_scheme="dark")
     page.goto("/dashboard#/collections/missing")
     expect(page.get_by_role("alert")).to_contain_text("missing")

@@ -12,7 +12,7 @@ from data_support import Tool
 
 @pytest.fixture
 def tool(shared_server, tmp_path, monkeypatch):
-    """The command, with a temporary working directory."""
+    """A Tool that runs vectron-data in a temporary working directory."""
     monkeypatch.chdir(tmp_path)
     for variable in ("VECTRON_API_KEY", "QDRANT_API_KEY"):
         monkeypatch.delenv(variable, raising=False)
@@ -34,7 +34,7 @@ def _vectors(record):
 
 @pytest.fixture(scope="session")
 def stored_points(grpc_api):
-    """stored_points(server, name) returns points by id. REST would normalize Cosine vectors."""
+    """stored_points(server, name) -> points by id. Uses gRPC, as REST normalizes Cosine vectors."""
 
     def read(server, name):
         select = {"payload": True, "vectors": True}

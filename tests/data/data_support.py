@@ -45,7 +45,7 @@ class Tool:
         return result.summaries[-1]
 
     def fails(self, *args):
-        """Returns the messages of a command that must fail."""
+        """Returns the stderr of a command that must fail."""
         result = self.run(*args)
         assert result.code == 1, result
         return result.stderr
@@ -149,8 +149,8 @@ def rest_proxy(target, intercept, tls=None):
             thread.join()
 
 
-def hold_after(method, count):
-    """Returns a gRPC interceptor that forwards `count` calls of `method` and never the others."""
+def block_after(method, count):
+    """Returns a gRPC interceptor that forwards `count` calls of `method` and blocks later ones."""
     remaining = threading.Semaphore(count)
 
     def intercept(called, context, forward):

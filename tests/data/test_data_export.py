@@ -7,7 +7,7 @@ import grpc
 import numpy as np
 import pyarrow.parquet as pq
 import pytest
-from data_support import grpc_proxy, hold_after, rest
+from data_support import grpc_proxy, block_after, rest
 
 # Negative zero, the smallest subnormal, and a value that a float64 parser rounds incorrectly.
 SPECIAL_FLOATS = np.array([0x80000000, 1, 0x15AE43FD, 0x95AE43FD], np.uint32).view(np.float32)
@@ -79,7 +79,7 @@ def original(shared_server, call):
 
 
 def contents(call, name):
-    """Returns all that clients can see of a collection. Serialized floats are compared by bits."""
+    """Returns the client-visible state. Points are serialized so that floats compare bitwise."""
     collection = call("GetCollection", name=name).collection
     for field in ("id", "shards", "created_at_ms"):
         collection.ClearField(field)
@@ -147,7 +147,7 @@ def test_killed_export_resumes(tool, shared_server, call, original, tmp_path):
         return manifest.exists() and len(json.loads(manifest.read_text())["parts"]) == 3
 
     arguments = ["export", original, "out", "--part-bytes", 1]
-    with grpc_proxy(shared_server.grpc_address, hold_after("Scroll", 3)) as address:
+    with grpc_proxy(shared_server.grpc_address, block_after("Scroll", 3)) as address:
         tool.kill_when(has_three_parts, *arguments, "--grpc", address)
     assert "incomplete" in tool.fails("import", "resumed", "out")
     assert tool.ok(*arguments)["resumed_at"] == 21

@@ -14,7 +14,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from data_support import grpc_proxy, hold_after, rest, rest_proxy, write_jsonl
+from data_support import grpc_proxy, block_after, rest, rest_proxy, write_jsonl
 from google.rpc import error_details_pb2, status_pb2
 from grpc_status import rpc_status
 
@@ -293,7 +293,7 @@ def test_killed_import_resumes(tool, shared_server, stored_points, tmp_path, suf
     def has_progress():
         return checkpoint.exists() and json.loads(checkpoint.read_text())["position"] > 0
 
-    with grpc_proxy(shared_server.grpc_address, hold_after("StoreVector", 18)) as address:
+    with grpc_proxy(shared_server.grpc_address, block_after("StoreVector", 18)) as address:
         tool.kill_when(has_progress, *arguments, "--grpc", address, "--parallel", 1)
     assert 0 < len(stored_points(shared_server, name)) < 900
     with open(tmp_path / f"{name}.skipped.log", "a") as log:
