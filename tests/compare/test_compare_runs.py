@@ -118,11 +118,11 @@ def test_an_interrupted_run_leaves_no_server_and_resumes(binary, tmp_path, signa
     )
     flags = ["--systems=vectron,qdrant", f"--binary=qdrant={fake_qdrant}"]
     with start_harness(binary, tmp_path, *flags) as process:
-        wait_for("the fake_qdrant to start", (tmp_path / "started").exists)
+        wait_for("the fake Qdrant to start", (tmp_path / "started").exists)
         (child,) = psutil.Process(process.pid).children()
         process.send_signal(signal_number)
         assert process.wait(120) == status
-    wait_for("the fake_qdrant to exit", lambda: has_exited(child))
+    wait_for("the fake Qdrant to exit", lambda: has_exited(child))
     kept, pending = json.loads((tmp_path / "results.json").read_text())["cells"].values()
     assert (kept["status"], pending["status"]) == ("ok", "pending")
 
