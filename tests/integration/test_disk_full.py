@@ -146,7 +146,7 @@ def eventually(call, expected_code, timeout_s=30):
 
 @pytest.fixture
 def small_disk_server(small_disk, make_server):
-    """Returns (server, model, ballast). The server has 1,000 points and its disk is not full yet."""
+    """Returns (server, model, ballast). The server has 1,000 points and free disk space."""
     server = make_server("--disk-reserve-bytes", "64MiB", data_dir=small_disk / "data").start()
     model = Model(server)
     assert model.create()[0] == 200

@@ -10,8 +10,8 @@ from tls_support import (
     NODE_NAME,
     create_collection,
     expect_no_errors,
-    issue_certificate,
     expect_reload,
+    issue_certificate,
     rotate_ca,
     wait_until,
 )
