@@ -15,8 +15,8 @@ class App;
 
 namespace vectron::cli {
 
-// Adds --api-key and the TLS flags to `command`. A process runs one command, so they apply to all
-// its Clients.
+// Adds --api-key and the TLS flags to `command`. A process runs one command, so the flags apply to
+// every Client in the process.
 void AddCredentialFlags(CLI::App* command);
 
 // A dedicated connection to a server's public gRPC interface; clients of the same address share

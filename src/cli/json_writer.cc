@@ -11,19 +11,19 @@ namespace vectron::cli {
 
 void JsonWriter::Open(char bracket) {
   text_ += bracket;
-  open_.push_back(bracket == '{' ? '}' : ']');
-  first_ = true;
+  closing_brackets_.push_back(bracket == '{' ? '}' : ']');
+  is_level_empty_ = true;
 }
 
 void JsonWriter::WriteSeparator() {
-  if (!first_) text_ += ',';
-  first_ = false;
+  if (!is_level_empty_) text_ += ',';
+  is_level_empty_ = false;
   text_ += '\n';
-  text_.append(2 * open_.size(), ' ');
+  text_.append(2 * closing_brackets_.size(), ' ');
 }
 
 void JsonWriter::Key(std::string_view key) {
-  VECTRON_CHECK(!open_.empty() && open_.back() == '}');
+  VECTRON_CHECK(!closing_brackets_.empty() && closing_brackets_.back() == '}');
   WriteSeparator();
   AppendJsonString(key, &text_);
   text_ += ": ";
@@ -69,25 +69,25 @@ void JsonWriter::BeginArray(std::string_view key) {
 }
 
 void JsonWriter::BeginElement() {
-  VECTRON_CHECK(!open_.empty() && open_.back() == ']');
+  VECTRON_CHECK(!closing_brackets_.empty() && closing_brackets_.back() == ']');
   WriteSeparator();
   Open('{');
 }
 
 void JsonWriter::End() {
-  VECTRON_CHECK(!open_.empty());
-  const char bracket = open_.back();
-  open_.pop_back();
-  if (!first_) {
+  VECTRON_CHECK(!closing_brackets_.empty());
+  const char bracket = closing_brackets_.back();
+  closing_brackets_.pop_back();
+  if (!is_level_empty_) {
     text_ += '\n';
-    text_.append(2 * open_.size(), ' ');
+    text_.append(2 * closing_brackets_.size(), ' ');
   }
   text_ += bracket;
-  first_ = false;
+  is_level_empty_ = false;
 }
 
 std::string JsonWriter::Finish() {
-  VECTRON_CHECK(open_.size() == 1);
+  VECTRON_CHECK(closing_brackets_.size() == 1);
   End();
   return std::move(text_) + "\n";
 }

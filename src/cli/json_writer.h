@@ -39,8 +39,8 @@ class JsonWriter {
   void Key(std::string_view key);
 
   std::string text_;
-  std::vector<char> open_;  // the closing bracket of each level
-  bool first_ = true;       // whether the innermost level is still empty
+  std::vector<char> closing_brackets_;  // the closing bracket of each level
+  bool is_level_empty_ = true;          // whether the innermost level is still empty
 };
 
 }  // namespace vectron::cli

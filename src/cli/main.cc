@@ -41,7 +41,7 @@ void AddVersionCommand(CLI::App* app) {
 
 // Returns an error message if the leading arguments name an unknown subcommand, or an empty string.
 // CLI11 would only report that a subcommand is required.
-std::string UnknownCommand(const CLI::App& app, int argc, char** argv) {
+std::string UnknownCommandError(const CLI::App& app, int argc, char** argv) {
   const CLI::App* level = &app;
   for (int i = 1; i < argc && argv[i][0] != '-'; ++i) {
     const CLI::App* found = nullptr;
@@ -76,7 +76,7 @@ int Main(int argc, char** argv) {
   AddBenchCommand(&app, &exit_code);
   AddCertCommand(&app, &exit_code);
   AddVersionCommand(&app);
-  if (const std::string unknown = UnknownCommand(app, argc, argv); !unknown.empty()) {
+  if (const std::string unknown = UnknownCommandError(app, argc, argv); !unknown.empty()) {
     fmt::print(stderr, "vectron: {}\n", unknown);
     return kExitUsage;
   }

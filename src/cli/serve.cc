@@ -130,7 +130,8 @@ StatusOr<bool> WaitJoined(server::Node* node, StopSignals* signals) {
     node->ReloadCertificates();
     const Status status = node->PollJoin();
     if (status.ok()) return true;
-    // No data is open yet, so the incompatible version is the cluster's or a peer's.
+    // No local data has been opened yet, so this error means that the version of the cluster or of
+    // a peer is incompatible.
     if (ReasonOf(status) == Reason::kIncompatibleFormat) return RejectedByCluster(status);
     if (ReasonOf(status) != Reason::kUnavailable) return status;
     if (last_logged != status.message()) {
@@ -163,24 +164,25 @@ StatusOr<bool> WaitStarted(server::Node* node, StopSignals* signals) {
   }
 }
 
-// Runs until a signal arrives, and returns it. Fails if the cluster no longer accepts this node.
-StatusOr<int> WaitStopped(server::Node* node, const server::DataDir* dir, StopSignals* signals) {
-  constexpr std::chrono::milliseconds kReadyPeriod{1000};
-  constexpr std::chrono::milliseconds kUnreadyPeriod{200};
+// Runs the node's periodic maintenance until a stop signal arrives, and returns the signal number.
+// Fails if the cluster no longer accepts this node.
+StatusOr<int> RunUntilSignal(server::Node* node, const server::DataDir* dir, StopSignals* signals) {
+  constexpr std::chrono::milliseconds kReadyPollPeriod{1000};
+  constexpr std::chrono::milliseconds kUnreadyPollPeriod{200};
   constexpr std::chrono::seconds kLogPeriod{5};
-  bool is_announced = false;
+  bool is_banner_printed = false;
   TimePoint next_log;
   for (;;) {
     node->ReloadCertificates();
     const Status status = node->RunMaintenance();
     if (!status.ok()) return RejectedByCluster(status);
     const Status ready = node->UpdateReadiness();
-    if (ready.ok() && !std::exchange(is_announced, true)) PrintReadyBanner(*node, dir);
+    if (ready.ok() && !std::exchange(is_banner_printed, true)) PrintReadyBanner(*node, dir);
     if (!ready.ok() && SystemClock().Now() >= next_log) {
       VECTRON_LOG_INFO("not ready: {}", std::string(ready.message()));
       next_log = SystemClock().Now() + kLogPeriod;
     }
-    const int signal = signals->Wait(ready.ok() ? kReadyPeriod : kUnreadyPeriod);
+    const int signal = signals->Wait(ready.ok() ? kReadyPollPeriod : kUnreadyPollPeriod);
     if (signal != 0) return signal;
   }
 }
@@ -197,7 +199,7 @@ Status CheckRoles(const server::ServeConfig& config) {
 
 struct StartedNode {
   std::unique_ptr<server::Node> node;
-  bool is_interrupted = false;  // by a signal
+  bool is_interrupted = false;  // whether a signal interrupted startup
 };
 
 // Brings a node to the point where it can serve. `dir` may be null for a stateless gateway.
@@ -237,7 +239,8 @@ Status Serve(const server::ServeConfig& config) {
     const Status enabled = EnableRealtimePriority();
     if (!enabled.ok()) return Annotate(enabled, "--realtime-priority");
   }
-  // A stateless gateway uses a directory only if it is given one, for ports.json.
+  // A stateless gateway opens a data directory only if --data-dir is set, and uses it only for
+  // ports.json.
   std::unique_ptr<server::DataDir> dir;
   if (!server::IsStatelessGateway(config) || config.data_dir != server::ServeConfig().data_dir) {
     VECTRON_ASSIGN_OR_RETURN(dir, server::DataDir::Open(config.data_dir));
@@ -250,7 +253,7 @@ Status Serve(const server::ServeConfig& config) {
     for (const std::string& gap : server::SecurityGaps(config)) {
       VECTRON_LOG_WARN("--insecure: listening on {}", gap);
     }
-    const StatusOr<int> signal = WaitStopped(node, dir.get(), &signals);
+    const StatusOr<int> signal = RunUntilSignal(node, dir.get(), &signals);
     exit_status = signal.status();
     const char* reason = "the cluster no longer accepts this node";
     if (signal.ok()) reason = *signal == SIGINT ? "SIGINT" : "SIGTERM";

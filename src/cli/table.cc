@@ -12,8 +12,8 @@ namespace {
 
 // The display width in terminal columns, derived from the padding that fmt adds.
 size_t WidthOf(const std::string& cell) {
-  const size_t filled_bytes = fmt::formatted_size("{:<{}}", cell, cell.size());
-  return 2 * cell.size() - filled_bytes;
+  const size_t padded_bytes = fmt::formatted_size("{:<{}}", cell, cell.size());
+  return 2 * cell.size() - padded_bytes;
 }
 
 }  // namespace

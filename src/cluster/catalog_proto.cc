@@ -14,7 +14,7 @@ bool IsEnumValue(uint32_t value, Enum last) {
   return value >= 1 && value <= static_cast<uint32_t>(last);
 }
 
-StatusOr<PayloadIndex> IndexOf(const ::vectron::internal::PayloadIndex& in) {
+StatusOr<PayloadIndex> PayloadIndexFromProto(const ::vectron::internal::PayloadIndex& in) {
   const uint32_t tokenizer = in.text().tokenizer();
   if (!IsEnumValue(in.type(), PayloadType::kUuid) ||
       (in.has_memory() && !IsEnumValue(in.memory(), MemoryPlacement::kPinned)) ||
@@ -24,7 +24,7 @@ StatusOr<PayloadIndex> IndexOf(const ::vectron::internal::PayloadIndex& in) {
   return ToPayloadIndex(in);
 }
 
-StatusOr<std::vector<ShardReplica>> ReplicasOf(
+StatusOr<std::vector<ShardReplica>> ReplicasFromProto(
     const google::protobuf::RepeatedPtrField<pb::Replica>& in) {
   std::vector<ShardReplica> replicas;
   for (const pb::Replica& replica : in) {
@@ -40,8 +40,8 @@ StatusOr<Access> AccessOf(uint32_t value) {
 
 }  // namespace
 
-Status Malformed(std::string_view what) {
-  return Corruption(fmt::format("the catalog's {} is malformed", what));
+Status Malformed(std::string_view field_name) {
+  return Corruption(fmt::format("the catalog's {} is malformed", field_name));
 }
 
 StatusOr<FenceScope> FenceScopeOf(uint32_t value) {
@@ -157,7 +157,8 @@ StatusOr<CollectionInfo> FromProto(const pb::Collection& in) {
   info.aliases = {in.aliases().begin(), in.aliases().end()};
   VECTRON_ASSIGN_OR_RETURN(info.pending_change_scope, FenceScopeOf(in.changing()));
   for (const pb::PayloadField& entry : in.payload_schema()) {
-    VECTRON_ASSIGN_OR_RETURN(info.payload_schema[entry.field()], IndexOf(entry.index()));
+    VECTRON_ASSIGN_OR_RETURN(info.payload_schema[entry.field()],
+                             PayloadIndexFromProto(entry.index()));
   }
   for (const pb::Shard& s : in.shards()) {
     ShardInfo& shard = info.shards.emplace_back();
@@ -166,7 +167,7 @@ StatusOr<CollectionInfo> FromProto(const pb::Collection& in) {
     shard.range = {s.first(), s.last()};
     shard.epoch = {s.version(), s.conf_version()};
     shard.fence = {s.fence_by_name(), s.fence_by_alias()};
-    VECTRON_ASSIGN_OR_RETURN(shard.replicas, ReplicasOf(s.replicas()));
+    VECTRON_ASSIGN_OR_RETURN(shard.replicas, ReplicasFromProto(s.replicas()));
   }
   if (info.shards.empty()) return Malformed("list of shards");
   return info;
@@ -180,7 +181,7 @@ void ToProto(const PlacementGroup& group, pb::PlacementGroup* out) {
 StatusOr<PlacementGroup> FromProto(const pb::PlacementGroup& in) {
   PlacementGroup group;
   group.conf_version = in.conf_version();
-  VECTRON_ASSIGN_OR_RETURN(group.replicas, ReplicasOf(in.replicas()));
+  VECTRON_ASSIGN_OR_RETURN(group.replicas, ReplicasFromProto(in.replicas()));
   return group;
 }
 
@@ -247,7 +248,7 @@ void ToProto(const SetPayloadIndex& change, pb::SetPayloadIndex* out) {
 StatusOr<SetPayloadIndex> FromProto(const pb::SetPayloadIndex& in) {
   SetPayloadIndex change{in.collection(), in.field(), std::nullopt};
   if (in.has_index()) {
-    VECTRON_ASSIGN_OR_RETURN(change.index, IndexOf(in.index()));
+    VECTRON_ASSIGN_OR_RETURN(change.index, PayloadIndexFromProto(in.index()));
   }
   return change;
 }
@@ -265,18 +266,19 @@ StatusOr<ChangeSettings> FromProto(const pb::ChangeSettings& in) {
 }
 
 void ToProto(const ChangeAliases& change, pb::ChangeAliases* out) {
-  for (const AliasChange& one : change.changes) {
+  for (const AliasChange& alias_change : change.changes) {
     pb::AliasChange* message = out->add_changes();
-    message->set_alias(one.alias);
-    message->set_collection(one.collection);
-    message->set_rename_from(one.rename_from);
+    message->set_alias(alias_change.alias);
+    message->set_collection(alias_change.collection);
+    message->set_rename_from(alias_change.rename_from);
   }
 }
 
 ChangeAliases FromProto(const pb::ChangeAliases& in) {
   ChangeAliases change;
-  for (const pb::AliasChange& one : in.changes()) {
-    change.changes.push_back({one.alias(), one.collection(), one.rename_from()});
+  for (const pb::AliasChange& alias_change : in.changes()) {
+    change.changes.push_back(
+        {alias_change.alias(), alias_change.collection(), alias_change.rename_from()});
   }
   return change;
 }

@@ -18,7 +18,7 @@ namespace vectron::cluster::catalog_proto {
 
 namespace pb = ::vectron::internal::placement;
 
-Status Malformed(std::string_view what);
+Status Malformed(std::string_view field_name);
 
 StatusOr<FenceScope> FenceScopeOf(uint32_t value);
 StatusOr<NodeState> NodeStateOf(uint32_t value);
@@ -29,7 +29,8 @@ StatusOr<CollectionSettings> FromProto(const pb::CollectionSettings& in);
 void ToProto(const ShardReplica& replica, pb::Replica* out);
 StatusOr<ShardReplica> FromProto(const pb::Replica& in);
 
-// Checks only enum values and that there is a shard, not the settings or the hash ranges.
+// FromProto checks only that enum values are valid and that there is at least one shard. It does
+// not validate the settings or the hash ranges.
 void ToProto(const CollectionInfo& info, pb::Collection* out);
 StatusOr<CollectionInfo> FromProto(const pb::Collection& in);
 
@@ -52,7 +53,7 @@ Labels FromProto(const google::protobuf::RepeatedPtrField<pb::Label>& in);
 void ToProto(const NodeInfo& info, pb::Node* out);
 StatusOr<NodeInfo> FromProto(const pb::Node& in);
 
-// Does not normalize the index.
+// FromProto does not normalize the payload index definition.
 void ToProto(const SetPayloadIndex& change, pb::SetPayloadIndex* out);
 StatusOr<SetPayloadIndex> FromProto(const pb::SetPayloadIndex& in);
 
@@ -62,7 +63,8 @@ StatusOr<ChangeSettings> FromProto(const pb::ChangeSettings& in);
 void ToProto(const ChangeAliases& change, pb::ChangeAliases* out);
 ChangeAliases FromProto(const pb::ChangeAliases& in);
 
-// Checks only the access levels. See ValidateApiKey for the rest.
+// FromProto checks only the access levels and that a tenant field has a value. ValidateApiKey
+// checks the rest.
 void ToProto(const ApiKey& key, pb::ApiKey* out);
 StatusOr<ApiKey> FromProto(const pb::ApiKey& in);
 

@@ -9,7 +9,8 @@
 namespace vectron::cluster {
 namespace {
 
-// A message of this size cannot expand to kDecodedBytesMax, so it need not be scanned.
+// A message of this size cannot expand to kDecodedBytesMax, so its decoded size need not be
+// estimated before parsing.
 constexpr size_t kUnscannedBytesMax = 1 << 20;
 
 }  // namespace

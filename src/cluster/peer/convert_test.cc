@@ -37,29 +37,30 @@ TYPED_TEST(RoundTripTest, PreservesEveryField) {
   for (uint64_t seed = 0; seed < 300; ++seed) {
     const TypeParam value = AnyValue<TypeParam>(seed);
     const std::string bytes = Encode(value);
-    const StatusOr<TypeParam> read = Decode<TypeParam>(bytes);
-    ASSERT_TRUE(read.ok()) << seed;
-    ASSERT_TRUE(Same(*read, value)) << seed;
+    const StatusOr<TypeParam> decoded = Decode<TypeParam>(bytes);
+    ASSERT_TRUE(decoded.ok()) << seed;
+    ASSERT_TRUE(Same(*decoded, value)) << seed;
   }
 }
 
-// A prefix that ends between two top-level fields is a valid protobuf message. The gRPC frame's
-// length detects that kind of truncation.
+// Skips prefixes that end between two top-level fields, because they are valid protobuf messages.
+// The gRPC frame's length detects that kind of truncation.
 TYPED_TEST(RoundTripTest, RejectsTruncatedField) {
   const std::string bytes = Encode(AnyValue<TypeParam>(1));
   google::protobuf::UnknownFieldSet fields;
   for (size_t size = 1; size < bytes.size(); ++size) {
     if (fields.ParseFromArray(bytes.data(), static_cast<int>(size))) continue;
-    const StatusOr<TypeParam> read = Decode<TypeParam>(std::string_view(bytes).substr(0, size));
-    EXPECT_EQ(ReasonOf(read.status()), Reason::kInvalidArgument) << size;
+    const StatusOr<TypeParam> decoded = Decode<TypeParam>(std::string_view(bytes).substr(0, size));
+    EXPECT_EQ(ReasonOf(decoded.status()), Reason::kInvalidArgument) << size;
   }
 }
 
 TYPED_TEST(RoundTripTest, IgnoresAFieldFromANewerRelease) {
   const TypeParam value = AnyValue<TypeParam>(1);
-  const StatusOr<TypeParam> read = Decode<TypeParam>(Encode(value) + "\xa0\x06\x01");  // field 100
-  ASSERT_TRUE(read.ok()) << read.status();
-  EXPECT_TRUE(Same(*read, value));
+  const StatusOr<TypeParam> decoded =
+      Decode<TypeParam>(Encode(value) + "\xa0\x06\x01");  // field 100
+  ASSERT_TRUE(decoded.ok()) << decoded.status();
+  EXPECT_TRUE(Same(*decoded, value));
 }
 
 TEST(ConvertPlacementTest, RejectsUnrepresentableValues) {
