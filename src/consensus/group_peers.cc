@@ -12,7 +12,7 @@ namespace vectron::consensus {
 namespace {
 
 // A learner that lags by more than this many entries is not promoted (Raft thesis section 4.2.1).
-constexpr uint64_t kPromotionLag = 100;
+constexpr uint64_t kPromotionLagMax = 100;
 
 }  // namespace
 
@@ -32,8 +32,8 @@ Status GroupPeers::NotLeaderError(const RawNode::Status& status) const {
 // Entries committed without a follower were never checked against its memory limit, so replication
 // to a lagging follower under memory pressure is paused. An up-to-date follower still receives
 // entries. Under memory pressure these are only deletes, which free its memory and may need its
-// acknowledgment to commit. A follower whose pressure is not critical may use its headroom to close
-// a small gap.
+// acknowledgment to commit. A follower whose pressure is not critical may still catch up if it lags
+// by at most kSmallGapBytes.
 bool GroupPeers::IsCatchUpPaused(ReplicaId follower) const {
   constexpr uint64_t kSmallGapBytes = 16 << 20;
   const MemoryPressure pressure = detector_->PressureOf(NodeOf(follower));
@@ -49,7 +49,8 @@ bool GroupPeers::IsCatchUpPaused(ReplicaId follower) const {
   return false;
 }
 
-// A lagging voter would block all writes as soon as another voter fails.
+// New voters must have caught up, because a lagging voter would block all writes as soon as another
+// voter fails.
 bool GroupPeers::HaveCaughtUp(const std::vector<ReplicaId>& voters) const {
   // The caller may not know yet which nodes are down. If the new quorum needed one of them, the
   // group could not commit anything, including a change that reverts this one.
@@ -60,7 +61,7 @@ bool GroupPeers::HaveCaughtUp(const std::vector<ReplicaId>& voters) const {
   const LogIndex committed = node_->GetStatus().committed;
   for (const RawNode::Progress& p : node_->GetProgress()) {
     const bool is_new = Contains(voters, p.replica) && !Contains(current_voters, p.replica);
-    if (is_new && (p.needs_snapshot || p.matched.value() + kPromotionLag < committed.value() ||
+    if (is_new && (p.needs_snapshot || p.matched.value() + kPromotionLagMax < committed.value() ||
                    p.matched == LogIndex())) {
       return false;
     }
@@ -68,7 +69,8 @@ bool GroupPeers::HaveCaughtUp(const std::vector<ReplicaId>& voters) const {
   return true;
 }
 
-// Prefers reachable replicas, because in an idle group a dead replica's log is just as long.
+// Prefers reachable replicas, because in an idle group a dead replica's log is as up to date as
+// that of a live one.
 ReplicaId GroupPeers::PickTransferee(const std::vector<ReplicaId>& voters) const {
   ReplicaId transferee;
   std::tuple<bool, bool, LogIndex> best;

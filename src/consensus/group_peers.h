@@ -18,7 +18,7 @@ namespace vectron::consensus {
 inline constexpr char kRaftMessage = 1;
 inline constexpr char kHibernateMessage = 2;
 inline constexpr char kWakeMessage = 3;
-// The receiver was removed. The payload is the index of the sender's membership.
+// The receiver was removed. The payload is the log index of the sender's last membership change.
 inline constexpr char kRemovedMessage = 4;
 // The sender is stopping. If it is the leader, the followers must elect a new one.
 inline constexpr char kStoppingMessage = 5;

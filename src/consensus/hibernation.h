@@ -10,7 +10,7 @@ namespace vectron::consensus {
 // and when a replica without a leader must wake its peers. The caller sends the messages.
 //
 // Invariants:
-// - A removal is reported only while the replica is hibernated. Waking clears the report.
+// - is_removal_reported() is true only while the replica is hibernated. Waking clears it.
 // - Every call to Wake restarts the idle period, even if the replica was already awake.
 //
 // Not thread-safe. `options` must outlive it.
@@ -23,7 +23,7 @@ class Hibernation {
   bool is_removal_reported() const { return is_removal_reported_; }
 
   void Hibernate() { hibernated_ = true; }
-  // Records the report and hibernates.
+  // Records that a peer reported this replica's removal, and hibernates.
   void OnRemovalReported();
   // Records activity. Returns true if the replica was hibernated.
   bool Wake();

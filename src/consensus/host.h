@@ -33,9 +33,9 @@ struct Member {
 
 struct GroupOptions {
   GroupId group;
-  // Permanently tied to one log. A node that lost its log or was removed must rejoin with a new
-  // replica ID. Otherwise its earlier votes and acknowledgments would be forgotten, and writes
-  // could be lost.
+  // This replica's ID, which is permanently tied to one log. A node that lost its log or was
+  // removed must rejoin with a new replica ID. Otherwise its earlier votes and acknowledgments
+  // would be forgotten, and writes could be lost.
   ReplicaId self;
   // Membership with which to bootstrap a new group. Must be identical on all initial members.
   // Ignored if the log already contains the group. If empty, the replica joins an existing group
@@ -44,7 +44,8 @@ struct GroupOptions {
   // For unsafe recovery after a permanent loss of quorum: the local replica whose log `self` takes
   // over. `self` becomes the only member. Ignored once recovery is done. 0 means no recovery.
   ReplicaId successor_of = {};
-  // One tenant's groups cannot starve another tenant's groups of apply threads.
+  // Apply threads are shared fairly between tenants, so one tenant's groups cannot starve
+  // another's.
   Tenant tenant = kSystemTenant;
   // For a state machine that was loaded from a backup: its applied index. The new log then begins
   // after it, as if a snapshot had been installed. Used only with `initial_members`.
@@ -63,7 +64,7 @@ struct Proposal {
   WriteSession session;
   std::string command;
   DiskSpaceUse space_use = DiskSpaceUse::kGrowth;
-  // Memory that every voter needs to apply it, beyond a few copies of the command.
+  // Extra memory that every voter needs to apply the proposal, beyond a few copies of `command`.
   uint64_t expansion_bytes = 0;
 };
 
@@ -123,7 +124,8 @@ struct HostOptions {
   uint64_t seed = 0;                            // Seed for election timeouts.
   size_t inflight_bytes_max = 256 << 20;        // Limit on unapplied proposals, across all groups.
   size_t command_bytes_max = 96 << 20;          // Size limit of one proposal.
-  // A group's log size above which its state machine is flushed.
+  // When a group's log exceeds this size, its state machine is flushed so that the log can be
+  // truncated.
   uint64_t log_bytes_flush = 512ull << 20;
   uint64_t log_entries_flush = 1 << 20;   // The same limit, in entries.
   uint64_t log_segment_bytes = 64 << 20;  // Size of one log segment file.

@@ -220,7 +220,7 @@ void StepWorker::ProcessDirtyGroups(Round* round) {
     Group& group = *groups_.at(id);
     group.Process(round);
     if (const auto change = group.TakeLeaderChange()) election_logger_.Add(*change, round->now);
-    if (group.HasMore()) dirty_groups_.insert(id);
+    if (group.HasPendingReady()) dirty_groups_.insert(id);
     if (!group.HasUnconfirmedReads()) read_batch_.erase(id);
     if (group.hibernated() || group.failed()) {
       awake_groups_.erase(id);
