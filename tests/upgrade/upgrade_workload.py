@@ -73,7 +73,8 @@ def ids(*point_numbers):
 def doc(number, version=1):
     seed = f"{number} {version}"
     vector = {"text": floats(f"text {seed}", 6)}
-    # Few points get the large vector, because the Raft log is scrambled and does not compress.
+    # Few points get the large vector, to keep the archive small: the Raft log is XORed with a
+    # pseudorandom stream, so it does not compress.
     if number % 10 in (0, 2, 9):
         vector["image"] = numbers(f"image {seed}", 8, 16) + [0] * 56
     if number % 2 == 0:
