@@ -115,7 +115,7 @@ class GroupWriter(threading.Thread):
 
 
 def run_writers(cluster, kill_nodes):
-    """Runs the writers while `kill_nodes()` kill_nodes and restarts nodes."""
+    """Runs the writers while `kill_nodes()` kills and restarts nodes."""
     node = cluster.nodes[0]
     status, response = node.http(
         "PUT", COLLECTION, {"vectors": {"size": 2, "distance": "Euclid"}, "shard_number": 4}

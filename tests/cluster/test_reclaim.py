@@ -100,7 +100,7 @@ def assert_stayed_within_limit(node):
 
 
 def unmask(segment, data):
-    """Decodes a Raft log segment, which is stored XORed with a pseudorandom byte stream."""
+    """Decodes a Raft log segment, which is XORed with a pseudorandom stream (see Whiten)."""
     words = numpy.frombuffer(data + bytes(-len(data) % 8), numpy.uint64)
     mask = numpy.arange(1, len(words) + 1, dtype=numpy.uint64) * 0x9E3779B97F4A7C15
     mask += segment * 0xD1342543DE82EF95 % 2**64

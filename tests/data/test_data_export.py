@@ -7,7 +7,7 @@ import grpc
 import numpy as np
 import pyarrow.parquet as pq
 import pytest
-from data_support import grpc_proxy, block_after, rest
+from data_support import block_after, grpc_proxy, rest
 
 # Negative zero, the smallest subnormal, and a value that a float64 parser rounds incorrectly.
 SPECIAL_FLOATS = np.array([0x80000000, 1, 0x15AE43FD, 0x95AE43FD], np.uint32).view(np.float32)

@@ -14,7 +14,7 @@ import numpy as np
 import pyarrow as pa
 import pyarrow.parquet as pq
 import pytest
-from data_support import grpc_proxy, block_after, rest, rest_proxy, write_jsonl
+from data_support import block_after, grpc_proxy, rest, rest_proxy, write_jsonl
 from google.rpc import error_details_pb2, status_pb2
 from grpc_status import rpc_status
 
