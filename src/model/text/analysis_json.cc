@@ -105,9 +105,9 @@ void AppendTexts(std::string_view key, const std::vector<std::string>& texts, st
   if (texts.empty()) return;
   if (json->back() != '{') json->push_back(',');
   json->append(fmt::format(R"("{}":)", key));
-  char before = '[';
+  char separator = '[';
   for (const std::string& text : texts) {
-    json->push_back(std::exchange(before, ','));
+    json->push_back(std::exchange(separator, ','));
     AppendJsonString(text, json);
   }
   json->push_back(']');

@@ -19,9 +19,9 @@ namespace {
 
 // A. Appleby's MurmurHash3_x86_32 with seed 0.
 uint32_t Murmur3(std::string_view text) {
-  constexpr uint32_t kFirst = 0xcc9e2d51;
-  constexpr uint32_t kSecond = 0x1b873593;
-  const auto scramble = [](uint32_t block) { return std::rotl(block * kFirst, 15) * kSecond; };
+  constexpr uint32_t kC1 = 0xcc9e2d51;
+  constexpr uint32_t kC2 = 0x1b873593;
+  const auto scramble = [](uint32_t block) { return std::rotl(block * kC1, 15) * kC2; };
   uint32_t hash = 0;
   size_t i = 0;
   for (; i + 4 <= text.size(); i += 4) {
@@ -37,7 +37,7 @@ uint32_t Murmur3(std::string_view text) {
   return hash ^ hash >> 16;
 }
 
-uint32_t IndexOf(std::string_view token) {
+uint32_t SparseIndexOfToken(std::string_view token) {
   const uint32_t hash = Murmur3(token);
   return hash >> 31 != 0 ? 0 - hash : hash;
 }
@@ -62,8 +62,8 @@ Status Validate(const Bm25Options& options) {
 
 // Sets the stop words and stemmer of `language`, unless they were given explicitly. Some languages
 // have only one of the two.
-Status UseLanguage(const std::string& language, bool has_stopwords, bool has_stemmer,
-                   TextAnalysis* text) {
+Status ApplyLanguageDefaults(const std::string& language, bool has_stopwords, bool has_stemmer,
+                             TextAnalysis* text) {
   TextAnalysis stopwords{.stopword_languages = {language}};
   TextAnalysis stemmer{.stemmer = language};
   const Status stopwords_status = NormalizeTextAnalysis(&stopwords);
@@ -77,23 +77,23 @@ Status UseLanguage(const std::string& language, bool has_stopwords, bool has_ste
   return OkStatus();
 }
 
-// Removes a prefix of at most 256 KiB from `text` and returns it. It ends at whitespace, where
-// every tokenizer ends a token. If there is none, it ends between two characters and may split a
-// token.
-std::string_view TakePiece(std::string_view* text) {
-  constexpr size_t kPieceBytesMax = 256 << 10;
+// Removes a prefix of at most 256 KiB from `text` and returns it. The prefix ends at whitespace,
+// which is a token boundary for every tokenizer. If there is no whitespace, it ends at a character
+// boundary and may split a token.
+std::string_view TakeChunk(std::string_view* text) {
+  constexpr size_t kChunkBytesMax = 256 << 10;
   size_t size = text->size();
-  if (size > kPieceBytesMax) {
-    size = text->find_last_of(" \t\r\n", kPieceBytesMax - 1) + 1;  // 0 if there is none
+  if (size > kChunkBytesMax) {
+    size = text->find_last_of(" \t\r\n", kChunkBytesMax - 1) + 1;  // 0 if there is none
   }
   if (size == 0) {
     // A character has at most three continuation bytes.
-    size = kPieceBytesMax;
-    while (size > kPieceBytesMax - 3 && ((*text)[size] & 0xc0) == 0x80) --size;
+    size = kChunkBytesMax;
+    while (size > kChunkBytesMax - 3 && ((*text)[size] & 0xc0) == 0x80) --size;
   }
-  const std::string_view piece = text->substr(0, size);
+  const std::string_view chunk = text->substr(0, size);
   text->remove_prefix(size);
-  return piece;
+  return chunk;
 }
 
 }  // namespace
@@ -144,7 +144,8 @@ StatusOr<Bm25Options> ParseBm25Options(std::string_view json) {
     if (!has_stopwords) options.text.stopword_languages.clear();
     if (!has_stemmer) options.text.stemmer.reset();
   } else {
-    VECTRON_RETURN_IF_ERROR(UseLanguage(language, has_stopwords, has_stemmer, &options.text));
+    VECTRON_RETURN_IF_ERROR(
+        ApplyLanguageDefaults(language, has_stopwords, has_stemmer, &options.text));
   }
   VECTRON_RETURN_IF_ERROR(NormalizeTextAnalysis(&options.text));
   VECTRON_RETURN_IF_ERROR(Validate(options));
@@ -156,29 +157,30 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   VECTRON_RETURN_IF_ERROR(Validate(options));
   const bool is_query = role == Bm25Role::kQuery;
   absl::btree_map<uint32_t, uint32_t> counts;
-  size_t len = 0;
+  size_t document_length = 0;
   const auto analyzer = TextAnalyzer::For(options.text);
   const auto text_role = is_query ? TextAnalyzer::Role::kQuery : TextAnalyzer::Role::kStored;
-  const auto count_token = [&](std::string_view token) { ++counts[IndexOf(token)]; };
-  // An entry of `counts` and of the embedding.
+  const auto count_token = [&](std::string_view token) { ++counts[SparseIndexOfToken(token)]; };
+  // Memory per distinct term: its entry in `counts` plus its entry in the embedding.
   constexpr size_t kTermBytes = 24;
   MemoryCharge memory;
   const auto count_tokens = [&](TextVersion version) -> Status {
     counts.clear();
     memory.Release();
     for (std::string_view rest = text; !rest.empty();) {
-      const std::string_view piece = TakePiece(&rest);
+      const std::string_view chunk = TakeChunk(&rest);
       VECTRON_RETURN_IF_ERROR(
-          ChargeWorkOrFail(work::kRecord + piece.size() * work::kTokenizedByte));
-      analyzer->ForEachToken(piece, text_role, count_token, version);
+          ChargeWorkOrFail(work::kRecord + chunk.size() * work::kTokenizedByte));
+      analyzer->ForEachToken(chunk, text_role, count_token, version);
       VECTRON_RETURN_IF_ERROR(memory.Add(counts.size() * kTermBytes - memory.bytes()));
     }
     return OkStatus();
   };
   VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV1));
-  for (const auto& [index, count] : counts) len += count;
-  // A minimum length drops the fragments of unknown words, so n-grams replace them. They
-  // do not add to the document's length, which keeps its weights comparable with stored vectors.
+  for (const auto& [index, count] : counts) document_length += count;
+  // The segmenter splits unknown words into short fragments, which min_token_len drops. In that
+  // case, count again with n-grams (kV2). The document length stays as counted with kV1, which
+  // keeps the weights comparable with those of stored vectors.
   if (options.text.tokenizer == Tokenizer::kMultilingual && options.text.min_token_len > 1U) {
     VECTRON_RETURN_IF_ERROR(count_tokens(TextVersion::kV2));
   }
@@ -186,7 +188,8 @@ StatusOr<Bm25Embedding> EmbedBm25(std::string_view text, const Bm25Options& opti
   embedding.indices.reserve(counts.size());
   embedding.values.reserve(counts.size());
   const double saturation =
-      options.k * (1 - options.b + options.b * static_cast<double>(len) / options.avg_len);
+      options.k *
+      (1 - options.b + options.b * static_cast<double>(document_length) / options.avg_len);
   for (const auto& [index, count] : counts) {
     embedding.indices.push_back(index);
     embedding.values.push_back(

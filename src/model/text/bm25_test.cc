@@ -98,12 +98,12 @@ TEST(Bm25Test, ParsesAndValidatesOptions) {
     EXPECT_EQ(parsed.status().code(), absl::StatusCode::kInvalidArgument) << json;
     EXPECT_THAT(std::string(parsed.status().message()), HasSubstr(what)) << json;
   }
-  Bm25Options broken;
-  broken.avg_len = 0;
-  EXPECT_FALSE(EmbedBm25("a", broken, Bm25Role::kDocument).ok());
+  Bm25Options invalid_options;
+  invalid_options.avg_len = 0;
+  EXPECT_FALSE(EmbedBm25("a", invalid_options, Bm25Role::kDocument).ok());
 }
 
-TEST(Bm25PiecesTest, ALongTextHasTheSameTermsAsAShortOne) {
+TEST(Bm25Test, ChunkingALongTextDoesNotSplitTerms) {
   std::string text;
   for (int i = 0; i < 30'000; ++i) text += "apples pears ";
   EXPECT_TRUE(EmbedBm25(text, {}, Bm25Role::kQuery).value() ==

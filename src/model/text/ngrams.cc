@@ -68,7 +68,7 @@ void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit) {
 }
 
 void ForEachCompoundPart(TextSegments segments, VisitNgram visit) {
-  // In a phonetic script, shorter parts are mostly accidental.
+  // In a phonetic script, shorter substrings are rarely real words.
   constexpr size_t kPartLenMin = 3;
   // Bounds the total size of the parts, which is quadratic in the word's length.
   constexpr size_t kCompoundLenMax = 24;
@@ -95,7 +95,8 @@ void ForEachQueryNgram(TextSegments segments, size_t n, VisitNgram visit) {
     ForEachRun(run, is_content, [&](TextSegments part) {
       has_ngrams |= ForEachNgram(JoinSegments(part), n, visit);
     });
-    // Nothing else is left to search for, so the function word must be part of the unknown word.
+    // If skipping function words left the whole query without n-grams, assume that they are part of
+    // the unknown word and include them.
     if (!has_ngrams && run.size() == segments.size()) ForEachNgram(JoinSegments(run), n, visit);
   });
 }

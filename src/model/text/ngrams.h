@@ -6,7 +6,7 @@
 #include <span>
 #include <string_view>
 
-// Finds words that the dictionary lacks, in scripts written without spaces.
+// Character n-grams that make out-of-vocabulary words searchable in scripts written without spaces.
 //
 // A dictionary segmenter splits an unknown word into fragments, usually single characters, and may
 // attach one of them to a neighboring word. Character n-grams do not depend on such boundaries, so
@@ -24,18 +24,19 @@ using VisitNgram = absl::FunctionRef<void(std::string_view)>;
 // The text that the segments cover.
 std::string_view JoinSegments(TextSegments segments);
 
-// Visits the n-grams that overlap a fragment or lie inside a longer ideographic word. N-grams
-// across two dictionary words are skipped: they are accidental.
+// Visits the n-grams that overlap a fragment or lie inside a longer ideographic word. N-grams that
+// span two dictionary words are skipped, because they are unlikely to be words.
 void ForEachStoredNgram(TextSegments segments, size_t n, VisitNgram visit);
 
-// Visits the possible parts of segments that may be compounds, which a dictionary lists as one
-// word: the last character of a long ideographic word, which is often a suffix, and both sides of
-// every split of another long word. ICU cannot determine which parts are real words, but the extra
-// tokens are harmless because no query contains them.
+// The dictionary lists a compound as one word. To make its parts searchable, this visits candidate
+// parts of each long segment. For an ideographic word, that is the last character, which is often a
+// suffix. For any other word, it is both sides of every split. ICU cannot determine which parts are
+// real words, but the extra tokens are harmless because no query contains them.
 void ForEachCompoundPart(TextSegments segments, VisitNgram visit);
 
-// Visits the n-grams within each run of fragments: a subset of the stored ones. Function words end
-// a run, so that a query does not require the particle that happens to follow its word.
+// Visits the n-grams within each run of fragments, a subset of those of ForEachStoredNgram.
+// Function words (Chinese and Japanese stop words) end a run, so that a query does not require the
+// particle that happens to follow its word.
 void ForEachQueryNgram(TextSegments segments, size_t n, VisitNgram visit);
 
 }  // namespace vectron

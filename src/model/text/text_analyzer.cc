@@ -98,9 +98,9 @@ sb_stemmer* StemmerOf(const std::string& language) {
 
 }  // namespace
 
-class TextAnalyzer::Run {
+class TextAnalyzer::Tokenization {
  public:
-  Run(const TextAnalyzer& analyzer, Role role, TextVersion version, Visit visit)
+  Tokenization(const TextAnalyzer& analyzer, Role role, TextVersion version, Visit visit)
       : analyzer_(analyzer), role_(role), version_(version), visit_(visit) {
     const auto& stemmer = analyzer.analysis_.stemmer;
     if (stemmer.has_value() && *stemmer != "none") stemmer_ = StemmerOf(*stemmer);
@@ -134,7 +134,7 @@ class TextAnalyzer::Run {
     }
     if (role_ == Role::kStored) EmitWord(word);
     WordBreaker::ForCurrentThread().ForEachWord(word, [this](std::string_view part) {
-      // The minimum length must not leave a phrase empty.
+      // Hangul parts bypass min_token_len, which could otherwise drop every token of the phrase.
       if (role_ == Role::kPhrase && CountHangul(part) > 0) return visit_(part);
       EmitWord(part);
     });
@@ -171,7 +171,7 @@ class TextAnalyzer::Run {
       return ForEachStoredNgram(segments, n, emit);
     }
     if (std::all_of(segments.begin(), segments.end(), is_stopword)) return;
-    // Treat such a short query as one word, whether or not it is in the dictionary.
+    // Treat a query of exactly n characters as one word, whether or not it is in the dictionary.
     const std::string_view joined = JoinSegments(segments);
     if (CountCharacters(joined) == n && n <= analyzer_.len_max_) return emit(joined);
     std::for_each(segments.begin(), segments.end(), emit);
@@ -257,7 +257,7 @@ void TextAnalyzer::ForEachToken(std::string_view text, Role role, Visit visit,
     text = FoldGlyphVariants(text, &folded);
   }
   std::string composed;
-  Run(*this, role, version, visit).AnalyzeText(ComposeAccents(text, &composed));
+  Tokenization(*this, role, version, visit).AnalyzeText(ComposeAccents(text, &composed));
 }
 
 std::vector<std::string> TextAnalyzer::Tokens(std::string_view text, Role role,

@@ -56,7 +56,7 @@ class TextAnalyzer {
                                   TextVersion version = TextVersion::kCurrent) const;
 
  private:
-  class Run;  // The state for tokenizing one text.
+  class Tokenization;  // The state for tokenizing one text.
 
   // Applies ASCII folding and lowercasing, as needed for the stop word lookup.
   void NormalizeWord(std::string* word) const;

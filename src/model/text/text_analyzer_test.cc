@@ -132,9 +132,9 @@ TEST(TextAnalyzerTest, SplitsKoreanWordsOnlyWhereTheScriptChanges) {
   EXPECT_THAT(StoredTokens(analysis, "학교에서 API를"),
               ElementsAre("학교에서", "api를", "api", "를"));
   EXPECT_THAT(QueryTokens(analysis, "학교에서 API를"), ElementsAre("학교에서", "api를"));
-  const TextAnalyzer longer({.tokenizer = Tokenizer::kMultilingual, .min_token_len = 2});
-  EXPECT_THAT(longer.Tokens("3월", kStored), ElementsAre("3월"));
-  EXPECT_THAT(longer.Tokens("3월", kPhrase), ElementsAre("월"));
+  const TextAnalyzer min_length_two({.tokenizer = Tokenizer::kMultilingual, .min_token_len = 2});
+  EXPECT_THAT(min_length_two.Tokens("3월", kStored), ElementsAre("3월"));
+  EXPECT_THAT(min_length_two.Tokens("3월", kPhrase), ElementsAre("월"));
 }
 
 TEST(TextAnalyzerTest, IsThreadSafe) {
@@ -166,11 +166,11 @@ TEST(TextAnalyzerTest, OptionsRoundTripThroughJson) {
     AppendTextOptions(analysis, &json);
     json.push_back('}');
     simdjson::dom::parser parser;
-    TextAnalysis read;
+    TextAnalysis parsed;
     for (const auto member : simdjson::dom::object(parser.parse(json))) {
-      ASSERT_TRUE(SetTextOption(member.key, member.value, &read).ok()) << json;
+      ASSERT_TRUE(SetTextOption(member.key, member.value, &parsed).ok()) << json;
     }
-    EXPECT_EQ(read, analysis) << json;
+    EXPECT_EQ(parsed, analysis) << json;
   }
 }
 

@@ -129,7 +129,8 @@ size_t CountHangul(std::string_view text) {
 }
 
 std::string_view FoldGlyphVariants(std::string_view text, std::string* buffer) {
-  if (text.find('\xEF') == std::string_view::npos) return text;  // the first byte of all of them
+  // The UTF-8 encoding of every such variant starts with 0xEF.
+  if (text.find('\xEF') == std::string_view::npos) return text;
   UErrorCode error = U_ZERO_ERROR;
   const icu::Normalizer2* const normalizer = icu::Normalizer2::getNFKDInstance(error);
   VECTRON_CHECK(U_SUCCESS(error));

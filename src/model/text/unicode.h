@@ -29,8 +29,8 @@ bool IsIdeographic(std::string_view text);
 size_t CountHangul(std::string_view text);
 
 // Replaces full-width and half-width characters and Latin ligatures by their NFKD form, so "ＡＩ"
-// becomes "AI". The rest of NFKD would join "™" to its word and hide Thai words from the
-// dictionary. The result points into `text` or `*buffer`.
+// becomes "AI". Full NFKD is not applied: it would turn "™" into letters of the preceding word, and
+// decompose Thai words so that dictionary lookups fail. The result points into `text` or `*buffer`.
 std::string_view FoldGlyphVariants(std::string_view text, std::string* buffer);
 // Normalizes `text` to NFC, which composes accents with their letters. The result points into
 // `text` or `*buffer`.
