@@ -57,8 +57,8 @@ void Applier::Run(const std::shared_ptr<Replica>& replica) {
   const bool is_restore = !tasks.front().snapshot_dir.empty();
   const Status status = is_restore ? Restore(replica, tasks.front()) : ApplyTasks(replica, tasks);
   if (!is_restore &&
-      ReasonOf(status) == Reason::kDeadlineExceeded) {  // The state machine used up its time slice.
-                                                        // Requeue the tasks.
+      ReasonOf(status) ==
+          Reason::kDeadlineExceeded) {  // The state machine yielded the thread. Requeue the tasks.
     replica->PutBack(std::move(tasks));
     return Resume(replica);
   }

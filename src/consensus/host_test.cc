@@ -82,7 +82,7 @@ class HostTest : public ::testing::Test {
     return promise.get_future().get();
   }
 
-  Deadline In(Duration duration) { return SystemClock().Now() + duration; }
+  Deadline DeadlineAfter(Duration duration) { return SystemClock().Now() + duration; }
 
   testing::TempDir dir_;
   HostOptions options_;
@@ -111,9 +111,9 @@ TEST_F(HostTest, ReadSeesEveryAcknowledgedWrite) {
   for (int i = 0; i < 100; ++i) {
     const auto applied = Propose("a");
     ASSERT_TRUE(applied.ok());
-    const auto now = host_->TryReadIndex(kGroup);
-    ASSERT_TRUE(now.has_value());
-    EXPECT_GE(*now, applied->index);
+    const auto read_index = host_->TryReadIndex(kGroup);
+    ASSERT_TRUE(read_index.has_value());
+    EXPECT_GE(*read_index, applied->index);
     EXPECT_GE(*ReadIndex(), applied->index);
   }
 }
@@ -140,7 +140,7 @@ TEST_F(HostTest, SoleVoterLeadsImmediatelyAfterLosingAppliedState) {
   // The log starts with the group's membership change, which must be applied again.
   options_.election_min = options_.election_max = std::chrono::minutes(1);
   Restart();
-  ASSERT_TRUE(ReadIndex(In(std::chrono::seconds(20))).ok());
+  ASSERT_TRUE(ReadIndex(DeadlineAfter(std::chrono::seconds(20))).ok());
   EXPECT_EQ(machine_->CountOf("a"), 1);
 }
 
@@ -208,7 +208,7 @@ TEST_F(HostTest, ProposalsOverInflightLimitAreRejected) {
 TEST_F(HostTest, ExpiredProposalIsRejectedAndNotApplied) {
   OpenAndStart();
   ASSERT_TRUE(Propose("a").ok());
-  const auto late = ProposeAsync("late", {}, In(-milliseconds(1))).get();
+  const auto late = ProposeAsync("late", {}, DeadlineAfter(-milliseconds(1))).get();
   EXPECT_EQ(ReasonOf(late.status()), Reason::kUnavailable);
   ASSERT_TRUE(Propose("b").ok());
   EXPECT_EQ(machine_->CountOf("late"), 0);
@@ -393,7 +393,7 @@ TEST_F(HostTest, WaitAppliedCompletesAtIndexOrDeadline) {
   auto next = wait(Next(first->index), kNoDeadline);
   ASSERT_TRUE(Propose("b").ok());
   EXPECT_TRUE(next.get().ok());
-  EXPECT_EQ(ReasonOf(wait(LogIndex(1'000'000), In(milliseconds(50))).get().status()),
+  EXPECT_EQ(ReasonOf(wait(LogIndex(1'000'000), DeadlineAfter(milliseconds(50))).get().status()),
             Reason::kDeadlineExceeded);
 }
 

@@ -10,9 +10,9 @@
 namespace vectron::consensus {
 
 // A preallocated file that is deleted to free space when the disk is full. Even then the database
-// must write a little: the log persists a term and vote at startup and the entry that drops a
-// collection, and the stores write their manifests on open. The host keeps one ballast for the
-// running process and one for the next startup, because another writer may consume the released
+// must write a little: the log must persist a term and vote at startup, as well as any entry that
+// drops a collection, and the stores write their manifests on open. The host keeps one ballast for
+// the running process and one for the next startup, because another writer may consume the released
 // space. Thread-safe.
 class Ballast {
  public:

@@ -203,7 +203,7 @@ TEST_F(LogEndTest, TornTailAfterWatermarkIsDroppedAndSaved) {
   const std::string dropped = disk_.Copy().at(last + ".dropped");
   EXPECT_FALSE(dropped.empty());
   EXPECT_EQ(before.substr(before.size() - dropped.size()), dropped);
-  // The copy is deleted together with its segment.
+  // The saved copy of the torn tail is deleted together with its segment.
   for (uint64_t i = appended_; i < appended_ + 12; ++i) ASSERT_TRUE(TryAppend(i).ok());
   LogBatch batch;
   batch.Truncate(kGroup, LogIndex(appended_ + 11), Term(1));
