@@ -18,7 +18,7 @@ using testing::Config;
 using testing::InitialMembers;
 using testing::Registration;
 
-Reason ReasonFor(const Command& command, Catalog* catalog) {
+Reason FailureReason(const Command& command, Catalog* catalog) {
   const Catalog before = *catalog;
   const auto result = ApplyCommand(command, catalog);
   EXPECT_FALSE(result.ok());
@@ -26,7 +26,7 @@ Reason ReasonFor(const Command& command, Catalog* catalog) {
   return ReasonOf(result.status());
 }
 
-std::string MessageFor(const Command& command, Catalog* catalog) {
+std::string FailureMessage(const Command& command, Catalog* catalog) {
   return std::string(ApplyCommand(command, catalog).status().message());
 }
 
@@ -52,19 +52,19 @@ TEST(CatalogTest, InitClusterRegistersInitialMembersAndPlacementGroup) {
 
 TEST(CatalogTest, RejectsCommandsBeforeInitAndInvalidInit) {
   Catalog catalog;
-  EXPECT_EQ(ReasonFor({1, RegisterNode{}}, &catalog), Reason::kInternal);
-  EXPECT_EQ(ReasonFor({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog),
+  EXPECT_EQ(FailureReason({1, RegisterNode{}}, &catalog), Reason::kInternal);
+  EXPECT_EQ(FailureReason({1, CreateCollection{Config("a"), {{NodeId(1)}}}}, &catalog),
             Reason::kInternal);
-  EXPECT_EQ(ReasonFor({1, InitCluster{}}, &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor({1, InitCluster{"c1", {}, 0}}, &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor({1, InitCluster{"c1", InitialMembers(2), 3}}, &catalog),
+  EXPECT_EQ(FailureReason({1, InitCluster{}}, &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason({1, InitCluster{"c1", {}, 0}}, &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason({1, InitCluster{"c1", InitialMembers(2), 3}}, &catalog),
             Reason::kInvalidArgument);
   std::vector<cluster::NodeInfo> duplicates = InitialMembers(2);
   duplicates[1].node = NodeId(1);
-  EXPECT_EQ(ReasonFor({1, InitCluster{"c1", duplicates}}, &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason({1, InitCluster{"c1", duplicates}}, &catalog), Reason::kInvalidArgument);
 }
 
-TEST(CatalogTest, StoreKeepsItsNodeId) {
+TEST(CatalogTest, ReregisteredStoreKeepsItsNodeId) {
   Catalog catalog = ClusterOf(3);
   EXPECT_EQ(catalog.nodes.size(), 3u);
   EXPECT_EQ(catalog.next_node, NodeId(4));
@@ -82,22 +82,22 @@ TEST(CatalogTest, StoreKeepsItsNodeId) {
   EXPECT_EQ(ApplyOk({9, Registration(99)}, &catalog).id, 4u);
 }
 
-TEST(CatalogTest, RejectsForeignNodes) {
+TEST(CatalogTest, RejectsMismatchedNodeStoreOrClusterId) {
   Catalog catalog = ClusterOf(2);
   RegisterNode unknown = Registration(50);
   unknown.info.node = NodeId(9);
-  EXPECT_EQ(MessageFor({1, unknown}, &catalog), "node 9 was never part of this cluster");
+  EXPECT_EQ(FailureMessage({1, unknown}, &catalog), "node 9 was never part of this cluster");
   unknown.info.node = NodeId(2);
-  EXPECT_EQ(MessageFor({1, unknown}, &catalog), "the data directory does not belong to node 2");
+  EXPECT_EQ(FailureMessage({1, unknown}, &catalog), "the data directory does not belong to node 2");
   unknown = Registration(2);
   unknown.info.node = NodeId(1);
-  EXPECT_EQ(MessageFor({1, unknown}, &catalog),
+  EXPECT_EQ(FailureMessage({1, unknown}, &catalog),
             "the data directory belongs to node 2, not to node 1");
   unknown = Registration(2);
   unknown.cluster_id = "other";
-  EXPECT_EQ(MessageFor({1, unknown}, &catalog),
+  EXPECT_EQ(FailureMessage({1, unknown}, &catalog),
             "the node's data directory belongs to cluster other, this is cluster c1");
-  EXPECT_EQ(ReasonFor({1, RegisterNode{}}, &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason({1, RegisterNode{}}, &catalog), Reason::kInvalidArgument);
 }
 
 TEST(CatalogTest, LegacyNodeAdoptsReportedStoreId) {
@@ -110,7 +110,7 @@ TEST(CatalogTest, LegacyNodeAdoptsReportedStoreId) {
   EXPECT_EQ(ApplyOk({1, first}, &catalog).id, 1u);
   EXPECT_EQ(catalog.nodes.at(NodeId(1)).store, StoreId(7));
   first.info.store = StoreId(8);
-  EXPECT_EQ(ReasonFor({1, first}, &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason({1, first}, &catalog), Reason::kInvalidArgument);
 }
 
 TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
@@ -127,26 +127,26 @@ TEST(CatalogTest, RejectsStaleCopyOfDataDirectory) {
   ApplyOk(registration(3, 30, 20), &catalog);
   EXPECT_EQ(catalog.map_version, map_version) << "generations are not part of the map";
 
-  EXPECT_EQ(ReasonFor(registration(1, 10, 0), &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(registration(2, 20, 10), &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(registration(3, 31, 20), &catalog), Reason::kInvalidArgument)
-      << "a copy of generation 2 that was started";
-  EXPECT_EQ(ReasonFor(registration(4, 41, 31), &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(registration(0, 0, 0), &catalog), Reason::kInvalidArgument)
+  EXPECT_EQ(FailureReason(registration(1, 10, 0), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(registration(2, 20, 10), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(registration(3, 31, 20), &catalog), Reason::kInvalidArgument)
+      << "a second node started from a copy of generation 2";
+  EXPECT_EQ(FailureReason(registration(4, 41, 31), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(registration(0, 0, 0), &catalog), Reason::kInvalidArgument)
       << "a copy that predates generations";
-  EXPECT_NE(MessageFor(registration(1, 10, 0), &catalog)
+  EXPECT_NE(FailureMessage(registration(1, 10, 0), &catalog)
                 .find("older copy of the data directory of node 2"),
             std::string::npos);
 
   // Placement was restored from a backup, but the node was not.
   ApplyOk(registration(9, 90, 80), &catalog);
-  EXPECT_EQ(ReasonFor(registration(4, 40, 30), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(registration(4, 40, 30), &catalog), Reason::kInvalidArgument);
 }
 
 TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
   Catalog catalog = ClusterOf(1);
   ApplyOk({1, Registration(2, "h:1")}, &catalog);
-  EXPECT_EQ(MessageFor({1, Registration(3, "h:1")}, &catalog),
+  EXPECT_EQ(FailureMessage({1, Registration(3, "h:1")}, &catalog),
             "address h:1 is in use by live node 2 and cannot be assigned to a new node");
   // The old node is unreachable and can be removed without losing data.
   RegisterNode replacement = Registration(3, "h:1");
@@ -154,9 +154,9 @@ TEST(CatalogTest, AddressBelongsToAtMostOneNode) {
   replacement.remove_displaced = true;
   EXPECT_EQ(ApplyOk({1, replacement}, &catalog).id, 3u);
   EXPECT_EQ(catalog.nodes.at(NodeId(2)).state, NodeState::kRemoved);
-  EXPECT_NE(
-      MessageFor({1, Registration(2)}, &catalog).find("was permanently removed from this cluster"),
-      std::string::npos);
+  EXPECT_NE(FailureMessage({1, Registration(2)}, &catalog)
+                .find("was permanently removed from this cluster"),
+            std::string::npos);
   // Here the old node's data is needed, so it may return at another address.
   RegisterNode new_node = Registration(4, "h:1");
   new_node.displaced_node = NodeId(3);
@@ -173,11 +173,12 @@ TEST(CatalogTest, RemovalIsPermanentAndRequiresCurrentMapVersion) {
   ApplyOk({1, SetNodeState{node, NodeState::kDraining}}, &catalog);
   EXPECT_EQ(catalog.map_version, version) << "the state did not change";
   ApplyOk({1, SetNodeState{node, NodeState::kUp}}, &catalog);
-  EXPECT_EQ(ReasonFor({1, SetNodeState{node, NodeState::kRemoved, version}}, &catalog),
+  EXPECT_EQ(FailureReason({1, SetNodeState{node, NodeState::kRemoved, version}}, &catalog),
             Reason::kStaleEpoch);
   ApplyOk({1, SetNodeState{node, NodeState::kRemoved, version + 1}}, &catalog);
-  EXPECT_EQ(ReasonFor({1, SetNodeState{node, NodeState::kUp}}, &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor({1, SetNodeState{NodeId(9), NodeState::kUp}}, &catalog),
+  EXPECT_EQ(FailureReason({1, SetNodeState{node, NodeState::kUp}}, &catalog),
+            Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason({1, SetNodeState{NodeId(9), NodeState::kUp}}, &catalog),
             Reason::kInvalidArgument);
 }
 
@@ -209,19 +210,22 @@ TEST(CatalogTest, CreationErrors) {
     return Command{1, CreateCollection{std::move(config), std::move(placements)}};
   };
   ApplyOk(create(Config("a", 1), {{NodeId(1)}}), &catalog);
-  EXPECT_EQ(ReasonFor(create(Config("a", 1), {{NodeId(1)}}), &catalog), Reason::kCollectionExists);
-  EXPECT_EQ(ReasonFor(create(Config("../x"), {{NodeId(1)}}), &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(create(Config("b"), {}), &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(create(Config("b"), {{}}), &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(create(Config("b"), {{NodeId(9)}}), &catalog), Reason::kStaleEpoch);
-  EXPECT_EQ(ReasonFor(create(Config("b"), {{NodeId(1), NodeId(2)}}), &catalog),
+  EXPECT_EQ(FailureReason(create(Config("a", 1), {{NodeId(1)}}), &catalog),
+            Reason::kCollectionExists);
+  EXPECT_EQ(FailureReason(create(Config("../x"), {{NodeId(1)}}), &catalog),
             Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor(create(Config("b", 0, 0), {{NodeId(1)}}), &catalog),
+  EXPECT_EQ(FailureReason(create(Config("b"), {}), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(create(Config("b"), {{}}), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(create(Config("b"), {{NodeId(9)}}), &catalog), Reason::kStaleEpoch);
+  EXPECT_EQ(FailureReason(create(Config("b"), {{NodeId(1), NodeId(2)}}), &catalog),
+            Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(create(Config("b", 0, 0), {{NodeId(1)}}), &catalog),
             Reason::kInvalidArgument);
   const CollectionConfig two = Config("b", 0, 2);
-  EXPECT_EQ(ReasonFor(create(two, {{NodeId(1), NodeId(1)}}), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(create(two, {{NodeId(1), NodeId(1)}}), &catalog),
+            Reason::kInvalidArgument);
   catalog.nodes.at(NodeId(2)).state = NodeState::kDraining;
-  EXPECT_EQ(ReasonFor(create(two, {{NodeId(1), NodeId(2)}}), &catalog), Reason::kStaleEpoch);
+  EXPECT_EQ(FailureReason(create(two, {{NodeId(1), NodeId(2)}}), &catalog), Reason::kStaleEpoch);
   ApplyOk(create(two, {{NodeId(1)}}), &catalog);  // the second replica is added later
 }
 
@@ -244,10 +248,10 @@ TEST(CatalogTest, PayloadIndexesBelongToTheirCollection) {
   EXPECT_EQ(set("city", std::nullopt), version + 3);
   EXPECT_TRUE(catalog.collections.at("a").payload_schema.empty());
 
-  EXPECT_EQ(ReasonFor({1, SetPayloadIndex{"b", "city", keyword}}, &catalog),
+  EXPECT_EQ(FailureReason({1, SetPayloadIndex{"b", "city", keyword}}, &catalog),
             Reason::kCollectionNotFound);
   for (size_t i = 0; i < kPayloadIndexesMax; ++i) set("f" + std::to_string(i), keyword);
-  EXPECT_EQ(ReasonFor({1, SetPayloadIndex{"a", "more", keyword}}, &catalog),
+  EXPECT_EQ(FailureReason({1, SetPayloadIndex{"a", "more", keyword}}, &catalog),
             Reason::kLimitExceeded);
   ASSERT_TRUE(ApplyCommand({1, DropCollection{"a"}}, &catalog).ok());
   ASSERT_TRUE(ApplyCommand({1, create}, &catalog).ok());
@@ -274,9 +278,10 @@ TEST(CatalogTest, TheReplicationFactorCanBeChanged) {
   ApplyOk({1, SetReplicationFactor{"a", 3}}, &catalog);
   EXPECT_EQ(catalog.collections.at("a").config.replication_factor, 3u);
   EXPECT_EQ(ApplyOk({1, SetReplicationFactor{"a", 3}}, &catalog).map_version, version + 1);
-  EXPECT_EQ(ReasonFor({1, SetReplicationFactor{"a", 0}}, &catalog), Reason::kInvalidArgument);
-  EXPECT_EQ(ReasonFor({1, SetReplicationFactor{"a", 99}}, &catalog), Reason::kLimitExceeded);
-  EXPECT_EQ(ReasonFor({1, SetReplicationFactor{"b", 3}}, &catalog), Reason::kCollectionNotFound);
+  EXPECT_EQ(FailureReason({1, SetReplicationFactor{"a", 0}}, &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason({1, SetReplicationFactor{"a", 99}}, &catalog), Reason::kLimitExceeded);
+  EXPECT_EQ(FailureReason({1, SetReplicationFactor{"b", 3}}, &catalog),
+            Reason::kCollectionNotFound);
 }
 
 TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
@@ -291,12 +296,12 @@ TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   EXPECT_EQ(ApplyOk({1, ChangeSettings{from, to}}, &catalog).map_version, version + 1);
   EXPECT_EQ(info.config, to.config);
   EXPECT_EQ(info.attributes, to.attributes);
-  EXPECT_EQ(ReasonFor({1, ChangeSettings{from, to}}, &catalog), Reason::kStaleEpoch);
+  EXPECT_EQ(FailureReason({1, ChangeSettings{from, to}}, &catalog), Reason::kStaleEpoch);
 
   const auto is_rejected = [&](auto change) {
     cluster::CollectionSettings other = to;
     change(&other);
-    return ReasonFor({1, ChangeSettings{to, other}}, &catalog) == Reason::kInvalidArgument;
+    return FailureReason({1, ChangeSettings{to, other}}, &catalog) == Reason::kInvalidArgument;
   };
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].dimension = 3; }));
   EXPECT_TRUE(is_rejected([](auto* other) { other->config.vectors[0].kind = VectorKind::kMulti; }));
@@ -304,14 +309,14 @@ TEST(CatalogTest, ChangeSettingsRejectsImmutableAndConcurrentChanges) {
   EXPECT_TRUE(is_rejected([](auto* other) { other->attributes.metadata = "[]"; }));
   cluster::CollectionSettings missing = to;
   missing.config.name = "b";
-  EXPECT_EQ(ReasonFor({1, ChangeSettings{missing, missing}}, &catalog),
+  EXPECT_EQ(FailureReason({1, ChangeSettings{missing, missing}}, &catalog),
             Reason::kCollectionNotFound);
 
   cluster::CollectionSettings added = to;
   added.config.vectors[0].hnsw.m = 5;
   added.config.vectors.push_back({.name = "new", .dimension = 3});
   catalog.cluster_version = 1;
-  EXPECT_EQ(ReasonFor({1, ChangeSettings{to, added}}, &catalog), Reason::kUnsupported);
+  EXPECT_EQ(FailureReason({1, ChangeSettings{to, added}}, &catalog), Reason::kUnsupported);
   catalog.cluster_version = feature::kVectorChanges.since;
   const uint64_t added_version = ApplyOk({1, ChangeSettings{to, added}}, &catalog).map_version;
   added.config.vectors.back().added_version = added_version;
@@ -338,12 +343,15 @@ TEST(CatalogTest, AliasChangesAreAtomic) {
   EXPECT_EQ(aliases_b, Aliases{"live"});
 
   version = catalog.map_version;
-  EXPECT_EQ(ReasonFor(change({{"live", "a"}, {"x", "c"}}), &catalog), Reason::kCollectionNotFound);
-  EXPECT_EQ(ReasonFor(change({{"live", "a"}, {"b", "a"}}), &catalog), Reason::kCollectionExists);
-  EXPECT_EQ(ReasonFor(change({{"live", ""}, {"x", "", "y"}}), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(change({{"live", "a"}, {"x", "c"}}), &catalog),
+            Reason::kCollectionNotFound);
+  EXPECT_EQ(FailureReason(change({{"live", "a"}, {"b", "a"}}), &catalog),
+            Reason::kCollectionExists);
+  EXPECT_EQ(FailureReason(change({{"live", ""}, {"x", "", "y"}}), &catalog),
+            Reason::kInvalidArgument);
   EXPECT_EQ(catalog.map_version, version);
   EXPECT_EQ(aliases_b, Aliases{"live"});
-  EXPECT_EQ(ReasonFor({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog),
+  EXPECT_EQ(FailureReason({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog),
             Reason::kInvalidArgument);
   ApplyOk({1, DropCollection{"b"}}, &catalog);
   ApplyOk({1, CreateCollection{Config("live"), {{NodeId(1)}}}}, &catalog);
@@ -471,8 +479,8 @@ TEST_F(ReplicaChangeTest, RecoveryConvertsSurvivorIntoSoleNewReplica) {
   const std::set<cluster::Tombstone> others{{group, old[0].replica, old[0].node},
                                             {group, old[2].replica, old[2].node}};
   EXPECT_EQ(catalog_.tombstones, others) << "the other replicas are deleted if their nodes return";
-  EXPECT_EQ(ReasonFor({1, recovery}, &catalog_), Reason::kStaleEpoch) << "duplicate command";
-  EXPECT_EQ(ReasonFor({1, RecoverShard{shard().id, 2, old[1].replica}}, &catalog_),
+  EXPECT_EQ(FailureReason({1, recovery}, &catalog_), Reason::kStaleEpoch) << "duplicate command";
+  EXPECT_EQ(FailureReason({1, RecoverShard{shard().id, 2, old[1].replica}}, &catalog_),
             Reason::kInvalidArgument);
   // A node that missed the recovery still has the shard under the old replica id.
   ApplyOk({1, DropCollection{"a"}}, &catalog_);
@@ -494,7 +502,7 @@ TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
   ApplyOk({1, ChangePlacementGroup{change, 0}}, &catalog_);
   ASSERT_EQ(catalog_.placement.replicas.size(), 3u);
   EXPECT_EQ(catalog_.placement.conf_version, 2u);
-  EXPECT_EQ(ReasonFor({1, ChangePlacementGroup{change, 0}}, &catalog_), Reason::kStaleEpoch);
+  EXPECT_EQ(FailureReason({1, ChangePlacementGroup{change, 0}}, &catalog_), Reason::kStaleEpoch);
   UpdateReplicas completed;
   completed.completed = {{kPlacementGroup, 2}};
   ApplyOk({1, completed}, &catalog_);
@@ -510,7 +518,8 @@ TEST_F(ReplicaChangeTest, PlacementGroupMembershipChangesLikeAShard) {
   ApplyOk({1, ChangePlacementGroup{change, 0}}, &catalog_);
   EXPECT_GT(catalog_.placement.replicas[2].replica, catalog_.placement.replicas[1].replica);
   change.group = GroupOf(shard().id);
-  EXPECT_EQ(ReasonFor({1, ChangePlacementGroup{change, 0}}, &catalog_), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason({1, ChangePlacementGroup{change, 0}}, &catalog_),
+            Reason::kInvalidArgument);
 }
 
 Command RegistrationWithVersions(uint64_t store, VersionRange versions) {
@@ -526,14 +535,14 @@ TEST(CatalogTest, ClusterVersionRisesWhenAllNodesSupportItAndNeverFalls) {
   ApplyOk(RegistrationWithVersions(1, {1, 1}), &catalog);  // rolled back
   ApplyOk(RegistrationWithVersions(3, {1, 3}), &catalog);
   EXPECT_EQ(catalog.cluster_version, 1u);
-  EXPECT_EQ(ReasonFor(RegistrationWithVersions(1, {2, 3}), &catalog), Reason::kInvalidArgument);
+  EXPECT_EQ(FailureReason(RegistrationWithVersions(1, {2, 3}), &catalog), Reason::kInvalidArgument);
 
   const uint64_t before = catalog.map_version;
   ApplyOk(RegistrationWithVersions(1, {1, 3}), &catalog);
   EXPECT_EQ(MakeClusterMap(catalog)->cluster_version, 2u);
   EXPECT_GT(catalog.map_version, before);
   for (const uint64_t store : {1, 4}) {  // a member and a new node
-    EXPECT_EQ(ReasonFor(RegistrationWithVersions(store, {1, 1}), &catalog),
+    EXPECT_EQ(FailureReason(RegistrationWithVersions(store, {1, 1}), &catalog),
               Reason::kInvalidArgument);
   }
 

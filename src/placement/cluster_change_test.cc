@@ -94,7 +94,7 @@ class ClusterChangeTest : public testing::PlacementFixture {
     MutexLock lock(mutex);
     never_notified.WaitFor(mutex, duration);
   }
-  // The nodes of the first shard of `a`; empty while its membership is changing.
+  // The nodes that host the first shard of collection "a"; empty while its membership is changing.
   std::vector<NodeId> Members() {
     std::vector<NodeId> nodes;
     const auto map = Map();
@@ -218,15 +218,15 @@ TEST_F(ClusterChangeTest, WipedNodeReplacesPreviousNodeAtItsAddress) {
   ASSERT_TRUE(HeartbeatUntil(others, [&] { return !Status().nodes[2].alive; }));
   EXPECT_EQ(Join(33, "h:3"), NodeId(4));
   EXPECT_EQ(Map()->nodes[2].state, cluster::NodeState::kRemoved);
-  const Nodes now{all[0], all[1], NodeId(4)};
-  EXPECT_TRUE(HeartbeatUntil(now, [&] { return Members() == now; }));
+  const Nodes expected{all[0], all[1], NodeId(4)};
+  EXPECT_TRUE(HeartbeatUntil(expected, [&] { return Members() == expected; }));
   EXPECT_EQ(ReasonOf(Register(Worker(3, "h:9")).status()), Reason::kInvalidArgument);
 }
 
 TEST_F(ClusterChangeTest, StartingWithWrongDirectoryDoesNotLoseData) {
   const NodeId second = Join(2, "h:2");
   SendHeartbeats({NodeId(1), second}, second);
-  auto created = StartCreate(Config("a", 2, 1));  // one shard on each
+  auto created = StartCreate(Config("a", 2, 1));  // one shard on each node
   while (!Map()->collections.contains("a")) Pause(milliseconds(1));
   SendHeartbeats({NodeId(1)}, NodeId(1));
   SendHeartbeats({second}, second);

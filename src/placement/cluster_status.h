@@ -10,7 +10,7 @@
 namespace vectron::placement {
 
 // Builds the cluster status shown to operators. `view` must be built from `liveness`, and `plan`
-// from `view`; the plan supplies the reasons why groups are blocked. Pure.
+// from `view`; the plan supplies the reasons why groups are blocked. Has no side effects.
 cluster::ClusterStatus DescribeCluster(const ClusterView& view, const Plan& plan,
                                        const Liveness& liveness, const LagMeter& lags,
                                        TimePoint now);

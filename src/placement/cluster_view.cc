@@ -7,7 +7,7 @@
 namespace vectron::placement {
 namespace {
 
-size_t CommonLabels(const cluster::Labels& a, const cluster::Labels& b) {
+size_t CountCommonLabels(const cluster::Labels& a, const cluster::Labels& b) {
   return static_cast<size_t>(std::count_if(a.begin(), a.end(), [&](const auto& label) {
     return std::find(b.begin(), b.end(), label) != b.end();
   }));
@@ -74,7 +74,7 @@ void ClusterView::AddNodes(const Liveness& liveness, TimePoint now, NodeId self,
   shared_labels_.resize(nodes_.size() * nodes_.size());
   for (size_t a = 0; a < nodes_.size(); ++a) {
     for (size_t b = 0; b < a; ++b) {
-      const size_t count = CommonLabels(nodes_[a].info->labels, nodes_[b].info->labels);
+      const size_t count = CountCommonLabels(nodes_[a].info->labels, nodes_[b].info->labels);
       shared_labels_[a * nodes_.size() + b] = count;
       shared_labels_[b * nodes_.size() + a] = count;
     }

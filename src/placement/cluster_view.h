@@ -17,14 +17,15 @@ namespace vectron::placement {
 struct PlacementLeadership {
   NodeId node;  // this node
   Term term;
-  uint64_t conf_version = 0;  // the membership that the group has reached
+  uint64_t conf_version = 0;  // version of the membership that the group has reached
   LogIndex applied = {};
 };
 
 struct ViewOptions {
   // A node's replicas are replaced after it has been unreachable for this long.
   std::chrono::milliseconds repair_after{30'000};
-  // A replica is replaced after it has been failed for this long. Transient failures are shorter.
+  // A replica is replaced after it has reported a failure for this long. The delay lets transient
+  // failures clear.
   std::chrono::milliseconds failed_after{5'000};
 };
 
@@ -36,7 +37,7 @@ class ClusterView {
   struct Node {
     const cluster::NodeInfo* info = nullptr;
     bool alive = false;
-    bool confirmed_alive = false;     // not just presumed alive by a new leader
+    bool confirmed_alive = false;     // has contacted this leader, not just presumed alive
     bool dead = false;                // unreachable for longer than repair_after, or removed
     bool stable = false;              // see Liveness::IsStable
     bool has_resource_alarm = false;  // gets no new replicas or leaders
@@ -88,7 +89,7 @@ class ClusterView {
     // The number of current voters, as far as the catalog shows, and how many of them are live.
     size_t voter_count() const;
     size_t live_voter_count() const;
-    // Whether a majority of the target membership is not lost.
+    // Whether the replicas that are not `lost` form a majority of the target membership.
     bool has_quorum_after_change() const;
   };
 
@@ -103,7 +104,8 @@ class ClusterView {
   // Returns null if not found.
   const Node* Find(NodeId node) const;
   const Group* Find(GroupId group) const;
-  // The number of labels that two nodes have in common. Each is a shared failure domain.
+  // The number of labels that the nodes at indexes `a` and `b` in nodes() have in common. Each such
+  // label is a shared failure domain.
   size_t SharedLabels(size_t a, size_t b) const { return shared_labels_[a * nodes_.size() + b]; }
 
  private:

@@ -111,7 +111,7 @@ TEST_F(CollectionPlanTest, NewReplicasGoToLeastLoadedWorkers) {
 }
 
 // In random clusters, each shard's replicas must be on distinct workers, a majority of them alive
-// (all, if there are enough), balanced, and spread over the available zones.
+// (all of them, if enough workers are alive), balanced, and spread over the available zones.
 TEST_F(CollectionPlanTest, RandomPlacementsSatisfyInvariants) {
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);

@@ -1,7 +1,7 @@
 #include "placement/catalog_codec.h"
 #include "placement/values_codec.h"
 
-// Serialization of commands and their results. The catalog's is in catalog_codec.cc.
+// Serialization of commands and their results. The catalog is serialized in catalog_codec.cc.
 
 namespace vectron::placement {
 namespace {
@@ -320,7 +320,7 @@ std::string EncodeCommand(const Command& command) {
 
 StatusOr<Command> DecodeCommand(std::string_view bytes) {
   VECTRON_ASSIGN_OR_RETURN(pb::Command in, Parse<pb::Command>(bytes, "command"));
-  // Ignoring a field that other replicas act on would make this one diverge.
+  // Ignoring a field that other replicas act on would make this replica diverge.
   const size_t size = in.ByteSizeLong();
   in.DiscardUnknownFields();
   if (in.ByteSizeLong() != size) return Malformed("command (written by a newer version?)");
