@@ -216,7 +216,7 @@ class Host {
   // caller but not writes. Errors: DISK_FULL, SHUTTING_DOWN, or CANCELLED once `cancelled` is set.
   virtual Status PurgeLog(const std::atomic<bool>& cancelled) = 0;
   // Whether the log files may hold entries of a destroyed group, or ones that a snapshot replaced.
-  virtual bool HasAbandonedEntries() const = 0;
+  virtual bool HasDiscardedEntries() const = 0;
 
   // Returns NOT_FOUND if the group is not running on this node.
   virtual StatusOr<GroupStatus> GetStatus(GroupId group) const = 0;

@@ -104,7 +104,7 @@ void Compactor::Tick() {
   for (Job* job : jobs_) {
     if (!ShouldRun(*job)) job->cancelled = true;
   }
-  if (!environment_.host->HasAbandonedEntries()) log_clean_at_ = now;
+  if (!environment_.host->HasDiscardedEntries()) log_clean_at_ = now;
   bool has_work = now - log_clean_at_ >= kAbandonedDelay;
   std::map<ShardId, Replica> previous = std::exchange(replicas_, {});
   for (const HostedShardPtr& hosted : environment_.table->All()) {
@@ -204,7 +204,7 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::R
 }
 
 void Compactor::Finish(const std::vector<std::unique_ptr<Job>>& jobs) {
-  const bool has_abandoned = environment_.host->HasAbandonedEntries();
+  const bool has_abandoned = environment_.host->HasDiscardedEntries();
   uint64_t record_bytes = 0;
   Status purged;
   if (has_abandoned ||

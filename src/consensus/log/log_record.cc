@@ -18,7 +18,7 @@ constexpr std::string_view kSegmentMagic = "VECTRLOG";
 constexpr std::string_view kRecordMagic("\xd7\x4c\x6f\x67", 4);
 
 // Size limit of a block with more than one entry.
-constexpr size_t kBlockBytes = 1 << 20;
+constexpr size_t kBlockBytesMax = 1 << 20;
 
 std::string OpHeader(LogOpKind kind, GroupId group) {
   std::string out(1, static_cast<char>(kind));
@@ -53,8 +53,8 @@ void LogBatch::Put(std::string part) {
   parts_.push_back(std::move(part));
 }
 
-void LogBatch::Block(LogOpKind kind, GroupId group, LogIndex first, LogIndex last, Term term,
-                     std::string block) {
+void LogBatch::AddBlock(LogOpKind kind, GroupId group, LogIndex first, LogIndex last, Term term,
+                        std::string block) {
   std::string header = OpHeader(kind, group);
   PutFixed64(first.value(), &header);
   PutFixed64(last.value(), &header);
@@ -74,15 +74,16 @@ void LogBatch::Append(GroupId group, LogIndex first, std::string block) {
   EntryReader reader(first, block);
   const auto flush = [&](LogIndex next) {
     if (end == begin) return;
-    Block(LogOpKind::kAppend, group, begin_index, LogIndex(next.value() - 1), term,
-          begin == 0 && end == block.size() ? std::move(block) : block.substr(begin, end - begin));
+    AddBlock(
+        LogOpKind::kAppend, group, begin_index, LogIndex(next.value() - 1), term,
+        begin == 0 && end == block.size() ? std::move(block) : block.substr(begin, end - begin));
     begin = end;
     begin_index = next;
   };
   LogIndex next = first;
   while (const auto entry = reader.Next()) {
     const size_t entry_end = block.size() - reader.remaining();
-    if (entry->term != term || entry_end - begin > kBlockBytes) flush(entry->index);
+    if (entry->term != term || entry_end - begin > kBlockBytesMax) flush(entry->index);
     term = entry->term;
     end = entry_end;
     next = Next(entry->index);
@@ -125,9 +126,10 @@ void LogBatch::InstallSnapshot(GroupId group, const PendingSnapshot& snapshot) {
 
 void LogBatch::Destroy(GroupId group) { Put(OpHeader(LogOpKind::kDestroy, group)); }
 
-void LogBatch::Group(GroupId group, const HardState& state, LogIndex truncated_index,
-                     Term truncated_term, LogIndex membership_index, std::string_view membership,
-                     const std::optional<PendingSnapshot>& pending) {
+void LogBatch::AddGroupState(GroupId group, const HardState& state, LogIndex truncated_index,
+                             Term truncated_term, LogIndex membership_index,
+                             std::string_view membership,
+                             const std::optional<PendingSnapshot>& pending) {
   std::string op = OpHeader(LogOpKind::kGroup, group);
   PutHardState(state, &op);
   PutFixed64(truncated_index.value(), &op);

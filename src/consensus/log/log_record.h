@@ -12,7 +12,7 @@
 
 // On-disk format of the log.
 //
-//   segment:  header, record*; all bytes after the header are whitened (see Whiten)
+//   segment:  header, record*; all bytes after the header are XOR-scrambled (see Whiten)
 //   record:   RecordHeader, payload, zero padding to a multiple of kRecordAlignment
 //   payload:  op*
 //   op:       kind (u8), group (u64), fields (see LogOpView)
@@ -63,12 +63,12 @@ class LogBatch {
  private:
   friend class LogStore;
 
-  void Group(GroupId group, const HardState& state, LogIndex truncated_index, Term truncated_term,
-             LogIndex membership_index, std::string_view membership,
-             const std::optional<PendingSnapshot>& pending);
+  void AddGroupState(GroupId group, const HardState& state, LogIndex truncated_index,
+                     Term truncated_term, LogIndex membership_index, std::string_view membership,
+                     const std::optional<PendingSnapshot>& pending);
   // All entries in `block` must have term `term`.
-  void Block(LogOpKind kind, GroupId group, LogIndex first, LogIndex last, Term term,
-             std::string block);
+  void AddBlock(LogOpKind kind, GroupId group, LogIndex first, LogIndex last, Term term,
+                std::string block);
   void Put(std::string part);
 
   // The payload, kept in pieces to avoid copying entries.
@@ -117,8 +117,8 @@ class LogOpReader {
 inline constexpr uint32_t kLogFormatVersion = 2;
 inline constexpr size_t kSegmentHeaderBytes = 32;
 inline constexpr size_t kRecordHeaderBytes = 40;
-// Record lengths are a multiple of this. A record therefore has at least this many whitened bytes
-// in its last sector, and they are very unlikely to be all zero.
+// Records are padded to a multiple of kRecordAlignment bytes. A record therefore has at least that
+// many whitened bytes in its last sector, and they are very unlikely to be all zero.
 inline constexpr size_t kRecordAlignment = 8;
 
 // Returns the payload size including padding.
@@ -126,8 +126,9 @@ inline uint64_t PaddedBytes(uint64_t payload_bytes) {
   return (payload_bytes + kRecordAlignment - 1) / kRecordAlignment * kRecordAlignment;
 }
 
-// Whether the durable watermark is advanced to the segment before its second record is written (see
-// durable_watermark.h). Older versions wrote segments without this guarantee.
+// kWatermarked guarantees that the durable watermark (see durable_watermark.h) is advanced to the
+// segment before its second record is written. kLegacy segments, written by older versions, have no
+// such guarantee.
 enum class SegmentKind : uint32_t { kLegacy = 0, kWatermarked = 1 };
 
 std::string EncodeSegmentHeader(uint64_t segment, SegmentKind kind = SegmentKind::kWatermarked);

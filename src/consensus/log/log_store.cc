@@ -21,7 +21,7 @@ constexpr std::string_view kSuffix = ".log";
 // The unit of atomic disk writes.
 constexpr size_t kSectorBytes = 512;
 
-std::optional<uint64_t> SegmentOf(std::string_view name) {
+std::optional<uint64_t> ParseSegmentId(std::string_view name) {
   if (name.size() != 16 + kSuffix.size() || !name.ends_with(kSuffix)) return std::nullopt;
   uint64_t id = 0;
   const auto [end, error] = std::from_chars(name.data(), name.data() + 16, id, 16);
@@ -89,14 +89,14 @@ Status LogStore::Recover() {
   VECTRON_RETURN_IF_ERROR(VerifyGroups());
   {
     MutexLock lock(mutex_);
-    if (!segments_.empty()) current_ = segments_.rbegin()->second.file;
+    if (!segments_.empty()) current_file_ = segments_.rbegin()->second.file;
   }
   // Data written by a killed process may still be only in the page cache.
-  if (current_ != nullptr) VECTRON_RETURN_IF_ERROR(SyncCurrent());
-  return MarkOpened();
+  if (current_file_ != nullptr) VECTRON_RETURN_IF_ERROR(SyncCurrent());
+  return StartIncarnation();
 }
 
-Status LogStore::MarkOpened() {
+Status LogStore::StartIncarnation() {
   // Write an empty record, so that this open has a unique incarnation number.
   LogBatch opened;
   opened.RequireSync();
@@ -112,7 +112,7 @@ StatusOr<std::vector<uint64_t>> LogStore::ListSegments() const {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> names, file_system_->List(options_.dir));
   std::vector<uint64_t> ids;
   for (const std::string& name : names) {
-    if (const auto id = SegmentOf(name)) ids.push_back(*id);
+    if (const auto id = ParseSegmentId(name)) ids.push_back(*id);
   }
   std::sort(ids.begin(), ids.end());
   for (size_t i = 1; i < ids.size(); ++i) {
@@ -169,12 +169,12 @@ StatusOr<bool> LogStore::MayBeIncompleteSegment(uint64_t id, const LogFile& file
   if (!watermark_.has_value()) return false;
   bytes.erase(0, kSegmentHeaderBytes);
   Whiten(id, kSegmentHeaderBytes, bytes.data(), bytes.size());
-  return !HasRecordAfter(id, bytes);
+  return !HasRecordWrittenAfterSync(id, bytes);
 }
 
-StatusOr<LogStore::FoundRecord> LogStore::ReadRecord(uint64_t id, const LogFile& file,
-                                                     uint64_t offset, uint64_t end) const {
-  FoundRecord record;
+StatusOr<LogStore::ParsedRecord> LogStore::ReadRecord(uint64_t id, const LogFile& file,
+                                                      uint64_t offset, uint64_t end) const {
+  ParsedRecord record;
   VECTRON_ASSIGN_OR_RETURN(std::string head, file.Read(offset, kRecordHeaderBytes));
   Whiten(id, offset, head.data(), head.size());
   record.header = DecodeRecordHeader(head, id);
@@ -216,7 +216,7 @@ Status LogStore::RecoverSegment(uint64_t id, bool is_last) {
 
   uint64_t offset = kSegmentHeaderBytes;
   while (offset < end) {
-    VECTRON_ASSIGN_OR_RETURN(const FoundRecord record, ReadRecord(id, *file, offset, end));
+    VECTRON_ASSIGN_OR_RETURN(const ParsedRecord record, ReadRecord(id, *file, offset, end));
     if (!record.problem.empty()) {
       const std::string what =
           fmt::format("raft log {}: the record at offset {} {}", path, offset, record.problem);
@@ -266,7 +266,7 @@ Status LogStore::RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, 
   const auto header = DecodeRecordHeader(rest, id);
   const bool is_truncated =
       rest.size() < kRecordHeaderBytes || (header.has_value() && !RecordFits(*header, rest.size()));
-  if (HasRecordAfter(id, std::string_view(rest).substr(1)) ||
+  if (HasRecordWrittenAfterSync(id, std::string_view(rest).substr(1)) ||
       (!is_truncated && !has_unwritten_sector)) {
     return Corruption(what);
   }
@@ -313,7 +313,7 @@ Status LogStore::DropSegment(uint64_t id, uint64_t bytes, std::string_view what)
   return file_system_->Rename(PathOf(id), DroppedPathOf(id));
 }
 
-bool LogStore::HasRecordAfter(uint64_t id, std::string_view bytes) const {
+bool LogStore::HasRecordWrittenAfterSync(uint64_t id, std::string_view bytes) const {
   for (size_t at = bytes.find(RecordMagic()); at != std::string_view::npos;
        at = bytes.find(RecordMagic(), at + 1)) {
     const auto header = DecodeRecordHeader(bytes.substr(at), id);
@@ -418,7 +418,7 @@ Status LogStore::ApplyPayload(std::string_view payload, Location location) {
 
 Status LogStore::ApplyOp(const LogOpView& op, Location location) {
   if (op.kind == LogOpKind::kDestroy || op.kind == LogOpKind::kInstallSnapshot) {
-    segments_.at(location.segment).abandons_entries = true;
+    segments_.at(location.segment).discards_entries = true;
   }
   if (op.kind == LogOpKind::kDestroy) {
     const auto it = groups_.find(op.group);
@@ -547,27 +547,27 @@ void LogStore::Release(const Chunk& chunk, GroupLog* log) {
 }
 
 Status LogStore::Write(const LogBatch& batch) {
-  if (!failed_.ok()) return failed_;
+  if (!permanent_error_.ok()) return permanent_error_;
   Status status;
-  // On a full disk, stay in the segment that has the headroom.
-  if (current_ == nullptr ||
-      (current_->size() >= options_.segment_bytes && HasSpaceForHeadroom())) {
+  // On a nearly full disk, keep writing to the current segment, which owns the preallocated space.
+  if (current_file_ == nullptr ||
+      (current_file_->size() >= options_.segment_bytes && HasSpaceForHeadroom())) {
     status = StartSegment();
   }
   if (status.ok()) status = AdvanceWatermarkToSegment();
   if (status.ok()) status = WriteRecord(batch);
   if (status.ok() && batch.must_sync()) status = SyncCurrent();
   if (!status.ok()) {
-    if (ReasonOf(status) != Reason::kDiskFull) failed_ = status;
+    if (ReasonOf(status) != Reason::kDiskFull) permanent_error_ = status;
     return status;
   }
-  if (ShouldCompactOldest()) {
+  if (ShouldCompactOldestSegment()) {
     // Reclaim now instead of when the segment fills. Otherwise an idle log would keep its dead
     // entries and every startup would read them. Loop because the next segment may also be mostly
-    // dead and no further write may come. The total copied is limited to the amount allowed for one
-    // segment.
+    // dead and no further write may come. The loop copies at most a quarter of `segment_bytes` in
+    // total, the same limit that ShouldCompactOldestSegment applies to one segment.
     uint64_t copied = 0;
-    for (int i = 0; i < kCopiedSegmentsMax && ShouldCompactOldest(); ++i) {
+    for (int i = 0; i < kCopiedSegmentsMax && ShouldCompactOldestSegment(); ++i) {
       {
         MutexLock lock(mutex_);
         copied += segments_.begin()->second.live_bytes;
@@ -575,7 +575,7 @@ Status LogStore::Write(const LogBatch& batch) {
       if (i > 0 && copied > options_.segment_bytes / 4) break;
       status = StartSegment();
       if (status.ok()) status = AdvanceWatermarkToSegment();
-      if (!status.ok() && ReasonOf(status) != Reason::kDiskFull) return failed_ = status;
+      if (!status.ok() && ReasonOf(status) != Reason::kDiskFull) return permanent_error_ = status;
       if (!status.ok()) break;
       DeleteDeadSegments().IgnoreError();
     }
@@ -594,20 +594,21 @@ bool LogStore::HasSpaceForHeadroom() const {
 
 void LogStore::RenewHeadroom() {
   const uint64_t bytes = options_.headroom_bytes;
-  if (bytes == 0 || current_->size() + bytes / 2 <= headroom_end_ || !HasSpaceForHeadroom()) return;
-  current_->Preallocate(bytes);
-  headroom_end_ = current_->size() + bytes;
+  if (bytes == 0 || current_file_->size() + bytes / 2 <= headroom_end_ || !HasSpaceForHeadroom())
+    return;
+  current_file_->Preallocate(bytes);
+  headroom_end_ = current_file_->size() + bytes;
 }
 
 StatusOr<bool> LogStore::PurgeStep(uint64_t last) {
-  VECTRON_RETURN_IF_ERROR(failed_);
+  VECTRON_RETURN_IF_ERROR(permanent_error_);
   if (newest_segment() <= last) {
     const Status started = StartSegment();
-    if (ReasonOf(started) != Reason::kDiskFull) failed_ = started;
+    if (ReasonOf(started) != Reason::kDiskFull) permanent_error_ = started;
     VECTRON_RETURN_IF_ERROR(started);
   }
   LogBatch batch;
-  VECTRON_RETURN_IF_ERROR(CopyOldest(&batch, kPurgeStepBytes));
+  VECTRON_RETURN_IF_ERROR(CopyOldestSegmentEntries(&batch, kPurgeStepBytes));
   batch.RequireSync();
   VECTRON_RETURN_IF_ERROR(Write(batch));  // Deletes segments without live entries.
   {
@@ -624,10 +625,10 @@ uint64_t LogStore::newest_segment() const {
   return segments_.empty() ? 0 : segments_.rbegin()->first;
 }
 
-bool LogStore::HasAbandonedEntries() const {
+bool LogStore::HasDiscardedEntries() const {
   MutexLock lock(mutex_);
   return std::any_of(segments_.begin(), segments_.end(),
-                     [](const auto& segment) { return segment.second.abandons_entries; });
+                     [](const auto& segment) { return segment.second.discards_entries; });
 }
 
 Status LogStore::WriteRecord(const LogBatch& batch) {
@@ -646,13 +647,13 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   static constexpr char kPadding[kRecordAlignment] = {};
   parts.emplace_back(kPadding, PaddedBytes(header.payload_bytes) - header.payload_bytes);
 
-  const uint64_t start = current_->size();
+  const uint64_t start = current_file_->size();
   mutex_.Unlock();  // Do not block readers during the disk write.
   Status status = AppendWhitened(id, parts);
   if (!status.ok()) headroom_end_ = 0;
-  if (!status.ok() && !current_->Truncate(start).ok()) {
+  if (!status.ok() && !current_file_->Truncate(start).ok()) {
     // The partial record could not be removed, so nothing can be appended after it.
-    failed_ = status =
+    permanent_error_ = status =
         MakeError(Reason::kInternal, fmt::format("{}, and the partial record could not be removed",
                                                  std::string(status.message())));
   }
@@ -660,8 +661,8 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   if (!status.ok()) return Annotate(status, "raft log");
   ++next_sequence_;
   ++unsynced_count_;
-  bytes_written_ += current_->size() - start;
-  segment.size = current_->size();
+  bytes_written_ += current_file_->size() - start;
+  segment.size = current_file_->size();
   uint64_t offset = start + kRecordHeaderBytes;
   for (size_t i = 0; i < batch.parts_.size(); ++i) {
     // Each op is one part. An op with a block is followed by a second part that holds the block.
@@ -677,13 +678,13 @@ Status LogStore::WriteRecord(const LogBatch& batch) {
   return OkStatus();
 }
 
-// Works in pieces that stay in the CPU cache between whitening and writing.
+// Processes the data in pieces small enough to stay in the CPU cache between whitening and writing.
 Status LogStore::AppendWhitened(uint64_t segment, std::span<const std::string_view> parts) {
   constexpr size_t kPieceBytes = 256 << 10;
   const auto flush = [&] {
-    Whiten(segment, current_->size(), whitened_.data(), whitened_.size());
+    Whiten(segment, current_file_->size(), whitened_.data(), whitened_.size());
     const std::string_view piece = whitened_;
-    const Status status = current_->Append({&piece, 1});
+    const Status status = current_file_->Append({&piece, 1});
     whitened_.clear();
     return status;
   };
@@ -700,20 +701,20 @@ Status LogStore::AppendWhitened(uint64_t segment, std::span<const std::string_vi
 }
 
 Status LogStore::SyncCurrent() {
-  const Status synced = current_->Sync();
+  const Status synced = current_file_->Sync();
   if (synced.ok()) {
     unsynced_count_ = 0;
     return OkStatus();
   }
   // A sync error is permanent even if the disk is merely full. The kernel may have dropped the
   // pages that it failed to write, and a later sync would not report that.
-  failed_ = MakeError(Reason::kInternal, std::string(synced.message()));
-  return failed_;
+  permanent_error_ = MakeError(Reason::kInternal, std::string(synced.message()));
+  return permanent_error_;
 }
 
 Status LogStore::StartSegment() {
   uint64_t id = 1;
-  if (current_ != nullptr) {
+  if (current_file_ != nullptr) {
     // Recovery needs the watermark to distinguish an incomplete new segment from corruption. A
     // legacy log does not have one yet.
     VECTRON_RETURN_IF_ERROR(watermark_.has_value() ? SyncCurrent() : AdvanceWatermark());
@@ -721,7 +722,7 @@ Status LogStore::StartSegment() {
     id = segments_.rbegin()->first + 1;
   }
   LogBatch checkpoint = CheckpointBatch();
-  if (ShouldCompactOldest()) VECTRON_RETURN_IF_ERROR(CopyOldest(&checkpoint));
+  if (ShouldCompactOldestSegment()) VECTRON_RETURN_IF_ERROR(CopyOldestSegmentEntries(&checkpoint));
 
   Segment segment;
   segment.path = PathOf(id);
@@ -733,12 +734,12 @@ Status LogStore::StartSegment() {
     file_system_->Remove(segment.path).IgnoreError();
     return Annotate(status, "raft log");
   }
-  const std::shared_ptr<LogFile> previous = std::exchange(current_, segment.file);
+  const std::shared_ptr<LogFile> previous = std::exchange(current_file_, segment.file);
   {
     MutexLock lock(mutex_);
     segments_[id] = std::move(segment);
-    segments_[id].size = current_->size();
-    bytes_written_ += current_->size();
+    segments_[id].size = current_file_->size();
+    bytes_written_ += current_file_->size();
   }
   status = WriteRecord(checkpoint);
   if (status.ok()) status = SyncCurrent();
@@ -750,20 +751,20 @@ Status LogStore::StartSegment() {
   }
   // Roll back if the first record was not written, because nothing refers to the segment yet.
   // Otherwise keep the segment and fail all further writes.
-  if (ReasonOf(status) == Reason::kDiskFull && current_->size() == kSegmentHeaderBytes) {
+  if (ReasonOf(status) == Reason::kDiskFull && current_file_->size() == kSegmentHeaderBytes) {
     MutexLock lock(mutex_);
     file_system_->Remove(PathOf(id)).IgnoreError();
     segments_.erase(id);
-    current_ = previous;
+    current_file_ = previous;
     return status;
   }
-  failed_ = MakeError(Reason::kInternal, std::string(status.message()));
-  return failed_;
+  permanent_error_ = MakeError(Reason::kInternal, std::string(status.message()));
+  return permanent_error_;
 }
 
 // The segment's first record and directory entry are already synced. More records may be written,
-// and older segments deleted, only after this. Dropping a segment that the watermark has not
-// reached therefore loses nothing.
+// and older segments deleted, only after the watermark has been advanced. Dropping a segment that
+// the watermark has not reached therefore loses nothing.
 Status LogStore::AdvanceWatermarkToSegment() {
   uint64_t id = 0;
   {
@@ -778,7 +779,7 @@ Status LogStore::AdvanceWatermark() {
   LogPosition end;
   {
     MutexLock lock(mutex_);
-    end = {segments_.rbegin()->first, current_->size()};
+    end = {segments_.rbegin()->first, current_file_->size()};
   }
   if (watermark_ == end) return OkStatus();
   VECTRON_RETURN_IF_ERROR(
@@ -788,7 +789,7 @@ Status LogStore::AdvanceWatermark() {
 }
 
 void LogStore::Close() {
-  if (!failed_.ok() || current_ == nullptr) return;
+  if (!permanent_error_.ok() || current_file_ == nullptr) return;
   const Status status = AdvanceWatermark();
   if (!status.ok()) VECTRON_LOG_WARN("{}", std::string(status.message()));
 }
@@ -798,13 +799,13 @@ LogBatch LogStore::CheckpointBatch() const {
   for (const GroupId group : Groups()) {
     MutexLock lock(mutex_);
     const GroupLog& log = groups_.at(group);
-    batch.Group(group, log.hard_state, log.truncated_index, log.truncated_term,
-                log.membership_index, log.membership, log.pending_snapshot);
+    batch.AddGroupState(group, log.hard_state, log.truncated_index, log.truncated_term,
+                        log.membership_index, log.membership, log.pending_snapshot);
   }
   return batch;
 }
 
-bool LogStore::ShouldCompactOldest() const {
+bool LogStore::ShouldCompactOldestSegment() const {
   MutexLock lock(mutex_);
   uint64_t total = 0;
   uint64_t live = 0;
@@ -818,7 +819,7 @@ bool LogStore::ShouldCompactOldest() const {
          total > 2 * live + options_.segment_bytes;
 }
 
-Status LogStore::CopyOldest(LogBatch* batch, uint64_t bytes_max) const {
+Status LogStore::CopyOldestSegmentEntries(LogBatch* batch, uint64_t bytes_max) const {
   std::shared_ptr<LogFile> file;
   std::vector<std::pair<GroupId, Chunk>> chunks;
   {
@@ -837,27 +838,28 @@ Status LogStore::CopyOldest(LogBatch* batch, uint64_t bytes_max) const {
   for (const auto& [group, chunk] : chunks) {
     if (batch->bytes() >= bytes_max) break;
     VECTRON_ASSIGN_OR_RETURN(std::string block, ReadChunk(group, chunk, *file));
-    batch->Block(LogOpKind::kRewrite, group, chunk.first, chunk.last, chunk.term, std::move(block));
+    batch->AddBlock(LogOpKind::kRewrite, group, chunk.first, chunk.last, chunk.term,
+                    std::move(block));
   }
   return OkStatus();
 }
 
 Status LogStore::DeleteDeadSegments() {
   // Delete only from the front, so that the remaining records form a contiguous suffix for replay.
-  bool has_new = false;
+  bool has_new_dead_segment = false;
   while (true) {
     MutexLock lock(mutex_);
     if (segments_.size() < 2 || segments_.begin()->second.live_chunks > 0) break;
     dead_segments_.push_back(segments_.begin()->first);
     segments_.erase(segments_.begin());
-    has_new = true;
+    has_new_dead_segment = true;
   }
   while (!dead_segments_.empty()) {
     const uint64_t id = dead_segments_.front();
     Status removed = file_system_->Remove(PathOf(id));
     if (!removed.ok()) {
       // Warn once per segment, not on every retry.
-      if (has_new) VECTRON_LOG_WARN("raft log: {}", std::string(removed.message()));
+      if (has_new_dead_segment) VECTRON_LOG_WARN("raft log: {}", std::string(removed.message()));
       return removed;
     }
     file_system_->Remove(DroppedPathOf(id)).IgnoreError();  // This file rarely exists.

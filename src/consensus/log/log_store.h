@@ -52,8 +52,8 @@ struct EntryBlock {
 // once. Its location is kept in an in-memory index, which is rebuilt from the files at startup.
 //
 // Each segment starts with the metadata of all groups, so older segments are needed only for their
-// entries. The oldest segment is deleted when it has no live entries. If only a few keep it alive,
-// they are copied to the newest segment.
+// entries. The oldest segment is deleted when it has no live entries. If it has only a few live
+// entries, they are first copied to the newest segment.
 //
 // Thread safety: Write and PurgeStep must be called by one thread at a time. The other methods may
 // be called from any thread.
@@ -63,8 +63,8 @@ class LogStore {
     std::string dir;
     uint64_t segment_bytes = 64 << 20;  // A segment ends with the record that reaches this size.
     // Disk space kept allocated past the end of the log, so that a collection can be dropped on a
-    // full disk. Unlike the space of a deleted ballast file, no other writer can take it. It is
-    // renewed when half of it is used.
+    // full disk. Unlike the space of a deleted ballast file, no other writer can take it. More
+    // space is preallocated when half of it is used.
     uint64_t headroom_bytes = 0;
   };
 
@@ -94,7 +94,7 @@ class LogStore {
   StatusOr<bool> PurgeStep(uint64_t last);
   uint64_t newest_segment() const;
   // Whether segments may hold entries of a destroyed group, or entries that a snapshot replaced.
-  bool HasAbandonedEntries() const;
+  bool HasDiscardedEntries() const;
 
   // Advances the durable watermark to the end of the log, so that any later file truncation is
   // detected. No writes may follow. Errors are logged.
@@ -119,7 +119,8 @@ class LogStore {
     uint64_t size = 0;
     uint64_t live_bytes = 0;
     uint64_t live_chunks = 0;
-    bool abandons_entries = false;  // Records a destroyed group or an installed snapshot.
+    // The segment has a kDestroy or kInstallSnapshot op, which discards all entries of a group.
+    bool discards_entries = false;
   };
   // The live part of a block of entries that share a term.
   struct Chunk {
@@ -165,13 +166,13 @@ class LogStore {
   StatusOr<std::optional<SegmentKind>> RecoverHeader(uint64_t id, bool is_last,
                                                      const LogFile& file);
   StatusOr<bool> MayBeIncompleteSegment(uint64_t id, const LogFile& file) const;
-  struct FoundRecord {
+  struct ParsedRecord {
     std::optional<RecordHeader> header;
     std::string payload;
     std::string problem;  // Empty if the record is valid.
   };
-  StatusOr<FoundRecord> ReadRecord(uint64_t id, const LogFile& file, uint64_t offset,
-                                   uint64_t end) const;
+  StatusOr<ParsedRecord> ReadRecord(uint64_t id, const LogFile& file, uint64_t offset,
+                                    uint64_t end) const;
   Status RecoverTail(uint64_t id, const LogFile& file, uint64_t offset, uint64_t end,
                      std::string_view what);
   Status DropSegment(uint64_t id, uint64_t bytes, std::string_view what);
@@ -181,9 +182,9 @@ class LogStore {
   uint64_t SyncedBytes(uint64_t id) const;
   // Returns true if `bytes` contains a record that was written after record `next_sequence_` was
   // synced.
-  bool HasRecordAfter(uint64_t id, std::string_view bytes) const;
+  bool HasRecordWrittenAfterSync(uint64_t id, std::string_view bytes) const;
   Status VerifyGroups() const;
-  Status MarkOpened();
+  Status StartIncarnation();
 
   // In-memory index updates, shared by recovery and writes.
   Status ApplyPayload(std::string_view payload, Location location)
@@ -194,24 +195,26 @@ class LogStore {
   void TruncateSuffix(LogIndex index, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void TruncatePrefix(LogIndex index, Term term, GroupLog* log)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  // Retain adds a chunk to the live size counters of its group and segment. Release subtracts it.
   void Retain(const Chunk& chunk, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void Release(const Chunk& chunk, GroupLog* log) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   Status WriteRecord(const LogBatch& batch);
-  // Whitens `parts` and appends them to current_. Writer thread only.
+  // Whitens `parts` and appends them to current_file_. Writer thread only.
   Status AppendWhitened(uint64_t segment, std::span<const std::string_view> parts);
   Status SyncCurrent();  // Any error is permanent.
   Status StartSegment();
-  // Whether new headroom would leave enough space for a restart.
+  // Whether the disk would still have enough free space for a restart after preallocating
+  // `headroom_bytes`.
   bool HasSpaceForHeadroom() const;
   void RenewHeadroom();
   // Advances the watermark to the newest segment. Must precede that segment's second record.
   Status AdvanceWatermarkToSegment();
   Status AdvanceWatermark();
   LogBatch CheckpointBatch() const;
-  bool ShouldCompactOldest() const;
+  bool ShouldCompactOldestSegment() const;
   // Copies the oldest segment's live entries into `batch`, stopping once it holds `bytes_max`.
-  Status CopyOldest(LogBatch* batch, uint64_t bytes_max = UINT64_MAX) const;
+  Status CopyOldestSegmentEntries(LogBatch* batch, uint64_t bytes_max = UINT64_MAX) const;
   // Stops at the first file that cannot be deleted. The next call retries it.
   Status DeleteDeadSegments();
   StatusOr<std::string> ReadChunk(GroupId group, const Chunk& chunk, const LogFile& file) const;
@@ -223,12 +226,12 @@ class LogStore {
   // Accessed only by the writer thread.
   uint64_t next_sequence_ = 1;
   uint32_t unsynced_count_ = 0;  // Records written since the last sync.
-  std::shared_ptr<LogFile> current_;
-  uint64_t headroom_end_ = 0;  // The offset up to which current_ is preallocated.
+  std::shared_ptr<LogFile> current_file_;
+  uint64_t headroom_end_ = 0;  // The offset up to which current_file_ is preallocated.
   std::optional<LogPosition> watermark_;
   std::deque<uint64_t> dead_segments_;  // No longer in segments_, but still on disk.
-  Status failed_;
-  std::string whitened_;  // Scratch buffer for AppendWhitened.
+  Status permanent_error_;              // Once set, every later write returns this error.
+  std::string whitened_;                // Scratch buffer for AppendWhitened.
 
   mutable Mutex mutex_;
   std::map<uint64_t, Segment> segments_ ABSL_GUARDED_BY(mutex_);

@@ -99,7 +99,7 @@ class LogStoreTest : public ::testing::Test {
     return paths;
   }
   // Returns the path of the newest segment.
-  std::string LastFile() { return Segments().back(); }
+  std::string LastSegment() { return Segments().back(); }
 
   LogDisk disk_;
   LogStore::Options options_;
@@ -122,7 +122,7 @@ TEST_F(LogStoreTest, PurgeRemovesDeadEntriesAndKeepsLiveOnesThroughAnyCrash) {
     ASSERT_LT(changes, 100u);
     disk_.Restore(before);
     Open();
-    ASSERT_TRUE(store_->HasAbandonedEntries());
+    ASSERT_TRUE(store_->HasDiscardedEntries());
     disk_.FailAfter(changes);
     is_purged = store_->PurgeStep(store_->newest_segment()).value_or(false);
     disk_.FailAfter(UINT64_MAX);
@@ -131,7 +131,7 @@ TEST_F(LogStoreTest, PurgeRemovesDeadEntriesAndKeepsLiveOnesThroughAnyCrash) {
     ASSERT_EQ(Read(kA, 2, 3), "a b") << changes;
   }
   EXPECT_LT(store_->disk_bytes(), secret.size());
-  EXPECT_FALSE(store_->HasAbandonedEntries());
+  EXPECT_FALSE(store_->HasDiscardedEntries());
 }
 
 TEST_F(LogStoreTest, PurgeToleratesWritesAndRestartsBetweenSteps) {
@@ -186,7 +186,7 @@ TEST_F(LogStoreTest, AppendReplacesAConflictingSuffix) {
   EXPECT_EQ(Read(kA, 1, 2), "a B");
 }
 
-TEST_F(LogStoreTest, TruncatedEntriesAreGone) {
+TEST_F(LogStoreTest, TruncatedEntriesAreNotFound) {
   Open();
   Append(kA, 1, 1, {"a", "b", "c", "d"});
   LogBatch batch;
@@ -294,7 +294,7 @@ TEST_F(LogStoreTest, IdleLogShrinksWithLiveEntriesInSeveralSegments) {
   EXPECT_EQ(Read(kB, 1, 3), "old old old");
 }
 
-TEST_F(LogStoreTest, FewOldEntriesDoNotKeepManySegments) {
+TEST_F(LogStoreTest, FewOldEntriesDoNotPreventSegmentDeletion) {
   options_.segment_bytes = 100'000;
   Open();
   Append(kB, 1, 1, {"old", "older"});
@@ -316,7 +316,7 @@ TEST_F(LogStoreTest, FewOldEntriesDoNotKeepManySegments) {
   EXPECT_EQ(Read(kB, 1, 2), "old new");
 }
 
-TEST_F(LogStoreTest, DestroyedGroupIsForgotten) {
+TEST_F(LogStoreTest, DestroyedGroupIsRemoved) {
   Open();
   Append(kA, 1, 1, {"a"});
   LogBatch batch;
@@ -333,13 +333,13 @@ TEST_F(LogStoreTest, OnlyUnsyncedRecordsCanBeLost) {
   // Try the file lengths that a power loss could leave.
   Open();
   Append(kA, 1, 1, {"first"});
-  const uint64_t synced = disk_.SizeOf(LastFile());
+  const uint64_t synced = disk_.SizeOf(LastSegment());
   Append(kA, 2, 1, {std::string(3000, 'x')}, false);
-  const uint64_t written = disk_.SizeOf(LastFile());
+  const uint64_t written = disk_.SizeOf(LastSegment());
   const auto image = disk_.Copy();
   for (uint64_t size = synced; size <= written; size += 7) {
     disk_.Restore(image);
-    disk_.TruncateFile(LastFile(), size);
+    disk_.TruncateFile(LastSegment(), size);
     Open();
     EXPECT_EQ(Read(kA, 1, 1), "first");
     const LogIndex last = store_->GetState(kA)->last_index;
@@ -353,10 +353,10 @@ TEST_F(LogStoreTest, OnlyUnsyncedRecordsCanBeLost) {
 TEST_F(LogStoreTest, PartlyWrittenLastRecordIsDropped) {
   Open();
   Append(kA, 1, 1, {"first"});
-  const uint64_t synced = disk_.SizeOf(LastFile());
+  const uint64_t synced = disk_.SizeOf(LastSegment());
   Append(kA, 2, 1, {std::string(5000, 'x')}, false);
   // A sector in the middle of the record never reached the disk.
-  disk_.Overwrite(LastFile(), (synced / 512 + 3) * 512, std::string(512, '\0'));
+  disk_.Overwrite(LastSegment(), (synced / 512 + 3) * 512, std::string(512, '\0'));
   Open();
   EXPECT_EQ(store_->GetState(kA)->last_index, LogIndex(1));
 }
@@ -366,7 +366,7 @@ TEST_F(LogStoreTest, EveryFlippedByteOfSyncedRecordIsDetected) {
   Append(kA, 1, 1, {"first entry", "second entry"});
   Append(kB, 1, 1, {"other"});
   const auto image = disk_.Copy();
-  const std::string file = LastFile();
+  const std::string file = LastSegment();
   for (uint64_t at = 0; at < disk_.SizeOf(file); ++at) {
     disk_.Restore(image);
     disk_.FlipBit(file, at);
@@ -384,12 +384,12 @@ TEST_F(LogStoreTest, BitFlipInZeroFilledLastRecordIsDetected) {
     disk_.Restore({});
     Open();
     Append(kA, 1, 1, {"first"});
-    const std::string file = LastFile();
+    const std::string file = LastSegment();
     const uint64_t start = disk_.SizeOf(file);
     Append(kA, 2, 1, {std::string(bytes, '\0')});
     const uint64_t end = disk_.SizeOf(file);
     const auto image = disk_.Copy();
-    const auto expect_found = [&](uint64_t at) {
+    const auto expect_detected = [&](uint64_t at) {
       disk_.Restore(image);
       disk_.FlipBit(file, at);
       const Status status = TryOpen();
@@ -398,21 +398,21 @@ TEST_F(LogStoreTest, BitFlipInZeroFilledLastRecordIsDetected) {
                   ::testing::AllOf(::testing::HasSubstr(file),
                                    ::testing::HasSubstr("offset " + std::to_string(start))));
     };
-    for (uint64_t at = start; at < end; at += 100) expect_found(at);
-    expect_found(end - 1);
+    for (uint64_t at = start; at < end; at += 100) expect_detected(at);
+    expect_detected(end - 1);
   }
 }
 
 TEST_F(LogStoreTest, TornZeroFilledRecordIsDropped) {
   Open();
   Append(kA, 1, 1, {"first"});
-  const uint64_t synced = disk_.SizeOf(LastFile());
+  const uint64_t synced = disk_.SizeOf(LastSegment());
   Append(kA, 2, 1, {std::string(5000, '\0')}, false);
   const auto image = disk_.Copy();
   for (uint64_t sector = synced / 512 + 1; sector <= (synced + 5000) / 512; ++sector) {
     disk_.Restore(image);
-    const uint64_t size = disk_.SizeOf(LastFile());
-    disk_.Overwrite(LastFile(), sector * 512,
+    const uint64_t size = disk_.SizeOf(LastSegment());
+    disk_.Overwrite(LastSegment(), sector * 512,
                     std::string(std::min<uint64_t>(512, size - sector * 512), '\0'));
     Open();
     EXPECT_EQ(store_->GetState(kA)->last_index, LogIndex(1));
@@ -422,14 +422,14 @@ TEST_F(LogStoreTest, TornZeroFilledRecordIsDropped) {
 TEST_F(LogStoreTest, CorruptionErrorNamesFileOffsetAndGroup) {
   Open();
   Append(kA, 1, 1, {"first entry"});
-  const uint64_t start = disk_.SizeOf(LastFile());
+  const uint64_t start = disk_.SizeOf(LastSegment());
   Append(kA, 2, 1, {"second entry"});
   Append(kB, 1, 1, {"other"});
-  disk_.FlipBit(LastFile(), start + kRecordHeaderBytes + 70);
+  disk_.FlipBit(LastSegment(), start + kRecordHeaderBytes + 70);
   const Status status = TryOpen();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption);
   EXPECT_THAT(std::string(status.message()),
-              ::testing::AllOf(::testing::HasSubstr(LastFile()),
+              ::testing::AllOf(::testing::HasSubstr(LastSegment()),
                                ::testing::HasSubstr("offset " + std::to_string(start)),
                                ::testing::HasSubstr("entries 2 to 2 of group 3")));
 }
@@ -437,7 +437,7 @@ TEST_F(LogStoreTest, CorruptionErrorNamesFileOffsetAndGroup) {
 TEST_F(LogStoreTest, ReadDetectsCorruptionAfterOpen) {
   Open();
   Append(kA, 1, 1, {"first entry"});
-  disk_.FlipBit(LastFile(), disk_.SizeOf(LastFile()) - 12);
+  disk_.FlipBit(LastSegment(), disk_.SizeOf(LastSegment()) - 12);
   const auto block = store_->Read(kA, LogIndex(1), LogIndex(1), 100);
   EXPECT_EQ(ReasonOf(block.status()), Reason::kCorruption);
   EXPECT_THAT(std::string(block.status().message()), ::testing::HasSubstr("group 3"));
@@ -480,7 +480,7 @@ TEST_F(LogStoreTest, UnknownFormatVersionIsRejected) {
   PutFixed32(kLogFormatVersion + 1, &other);
   other += header.substr(12, 12);
   PutFixed64(ChecksumOf(other), &other);
-  disk_.Overwrite(LastFile(), 0, other);
+  disk_.Overwrite(LastSegment(), 0, other);
   EXPECT_EQ(ReasonOf(TryOpen()), Reason::kIncompatibleFormat);
 }
 

@@ -9,10 +9,10 @@ namespace vectron::consensus {
 namespace {
 
 // Size limit for merging batches into one record. A single batch may exceed it.
-constexpr size_t kRecordBytes = 32 << 20;
-constexpr std::chrono::milliseconds kDiskFullRetry{100};
-// Reporting a stall fails writes that might still have succeeded, so these limits tolerate a disk
-// that pauses for a few seconds and then writes 1 MB/s.
+constexpr size_t kMergedRecordBytesMax = 32 << 20;
+constexpr std::chrono::milliseconds kDiskFullRetryInterval{100};
+// Once a stall is reported, writes are failed although they might still succeed. These limits
+// therefore tolerate a disk that pauses for a few seconds and then writes 1 MB/s.
 constexpr std::chrono::seconds kLogStallTime{4};
 constexpr std::chrono::microseconds kLogStallTimePerByte{1};
 
@@ -61,7 +61,7 @@ std::deque<LogWriter::Write> LogWriter::TakeWritesForRecord() {
   std::deque<Write> batch;
   size_t bytes = 0;
   while (!queue_.empty() &&
-         (batch.empty() || bytes + queue_.front().batch.bytes() <= kRecordBytes)) {
+         (batch.empty() || bytes + queue_.front().batch.bytes() <= kMergedRecordBytesMax)) {
     bytes += queue_.front().batch.bytes();
     batch.push_back(std::move(queue_.front()));
     queue_.pop_front();
@@ -134,7 +134,7 @@ void LogWriter::Run() {
       {
         MutexLock lock(mutex_);
         if (stopping_) break;
-        wake_.WaitFor(mutex_, kDiskFullRetry);
+        wake_.WaitFor(mutex_, kDiskFullRetryInterval);
       }
       status = WriteAll(&writes);
     }

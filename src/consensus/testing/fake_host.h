@@ -44,7 +44,7 @@ class FakeHost : public Host {
                    Callback<LogIndex> done) override;
   Status ReleaseLog(GroupId, LogIndex) override { return OkStatus(); }
   Status PurgeLog(const std::atomic<bool>&) override { return OkStatus(); }
-  bool HasAbandonedEntries() const override { return false; }
+  bool HasDiscardedEntries() const override { return false; }
   StatusOr<GroupStatus> GetStatus(GroupId group) const override;
   std::vector<UnreachablePeer> UnreachablePeers() const override { return {}; }
   void TransferLeadership(GroupId group, ReplicaId to) override;
