@@ -37,7 +37,8 @@
 namespace vectron::server {
 namespace {
 
-// Longer than a placement election or a simultaneous restart of all placement members.
+// How long startup waits for placement before it uses the cached cluster map. This is longer than a
+// placement election or a simultaneous restart of all placement members.
 constexpr std::chrono::seconds kCachedMapFallbackDelay{10};
 constexpr std::chrono::seconds kProbeTimeout{1};
 constexpr std::chrono::milliseconds kDiscoveryPeriod{250};
@@ -54,12 +55,13 @@ uint64_t MemoryLimitOf(const ServeConfig& config) {
   return std::min(machine_bytes, ReadCgroupLimits().memory_bytes.value_or(machine_bytes));
 }
 
-// A request is parsed before it can be rejected, so the largest one must fit into the headroom.
-ServeConfig FitToMemory(ServeConfig config, const MemoryLimit& memory) {
+// Lowers the request and response limits to fit the memory limit. A request is parsed before it can
+// be rejected, so the largest one must fit into the memory headroom.
+ServeConfig FitLimitsToMemory(ServeConfig config, const MemoryLimit& memory) {
   memory.Cap(&config.limits.request_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.response_bytes_max, kQueueDivisor);
   memory.Cap(&config.limits.total_request_memory_bytes_max, kRequestMemoryDivisor);
-  // Budget applies the same cap itself, but write validation reads this limit directly.
+  // The Budget class applies the same cap itself, but write validation reads this limit directly.
   config.limits.request_memory_bytes_max = std::min(
       config.limits.request_memory_bytes_max, config.limits.total_request_memory_bytes_max / 2);
   VECTRON_LOG_INFO("memory limit {} MiB: data is accepted up to {} MiB, requests up to {} bytes",
@@ -112,7 +114,8 @@ worker::WorkerOptions WorkerOptionsOf(const ServeConfig& config, const DataDir& 
   return options;
 }
 
-// A stateless gateway has no data directory, so it gets a new path among the temporary files.
+// A stateless gateway has no data directory, so it uses a random path in the system's temporary
+// directory.
 std::string TemporaryScratchPath() {
   std::error_code error;
   const std::filesystem::path dir = std::filesystem::temp_directory_path(error);
@@ -150,10 +153,10 @@ bool IsStatelessGateway(const ServeConfig& config) {
 
 Node::Node(const ServeConfig& config, const DataDir* dir)
     : memory_(MemoryLimitOf(config)),
-      config_(FitToMemory(config, memory_)),
+      config_(FitLimitsToMemory(config, memory_)),
       dir_(dir),
       is_stateless_(IsStatelessGateway(config)),
-      files_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
+      file_budget_(FileBudget::Of(OpenFilesMax(), config.limits.connections_max)),
       metrics_(std::make_unique<MetricsRegistry>()),
       housekeeper_(std::make_unique<Housekeeper>(&SystemClock(), &memory_, metrics_.get())),
       frontend_(std::make_unique<gateway::StartingGateway>()),
@@ -229,12 +232,12 @@ cluster::NodeInfo Node::Self() const {
 void Node::DiscoverPeers() {
   const TimePoint now = SystemClock().Now();
   // Wait for the previous hellos, so that their TLS handshakes cannot pile up on a slow peer.
-  if (now < next_discovery_ || *discovery_count_ > 0) return;
+  if (now < next_discovery_ || *hellos_in_flight_ > 0) return;
   next_discovery_ = now + kDiscoveryPeriod;
   for (const std::string& address : config_.discovery) {
-    ++*discovery_count_;
+    ++*hellos_in_flight_;
     cluster::FetchHello(network_->channels(), address, now + kProbeTimeout,
-                        [count = discovery_count_](const auto&) { --*count; });
+                        [count = hellos_in_flight_](const auto&) { --*count; });
   }
 }
 
@@ -268,7 +271,7 @@ Status Node::CheckRemovalAndSaveMap(const cluster::ClusterMapPtr& map) {
 
 Status Node::Open() {
   const Clock* clock = &SystemClock();
-  opened_ = clock->Now();
+  opened_at_ = clock->Now();
   if (is_stateless_) {
     local_status_ = std::make_unique<LocalStatus>(NodeId(), clock, nullptr);
     return OkStatus();
@@ -284,10 +287,10 @@ Status Node::Open() {
                                     .memory = &memory_}));
   local_status_ = std::make_unique<LocalStatus>(identity_.node, clock, host_.get());
   VECTRON_RETURN_IF_ERROR(
-      MaybeRecoverPlacement(config_, MemberOptionsOf(config_, *dir_, files_).placement,
+      MaybeRecoverPlacement(config_, MemberOptionsOf(config_, *dir_, file_budget_).placement,
                             {clock, host_.get(), metrics_.get()}, network_.get(), &identity_));
   placement_ = std::make_unique<PlacementMember>(
-      MemberOptionsOf(config_, *dir_, files_),
+      MemberOptionsOf(config_, *dir_, file_budget_),
       PlacementMember::Environment{
           {clock, host_.get(), metrics_.get(),
            [channels = network_->channels()](const auto& address, Deadline deadline, auto done) {
@@ -302,7 +305,7 @@ Status Node::Open() {
           network_->server()},
       identity_);
   VECTRON_RETURN_IF_ERROR(placement_->Start());
-  worker::WorkerOptions options = WorkerOptionsOf(config_, *dir_, files_, memory_);
+  worker::WorkerOptions options = WorkerOptionsOf(config_, *dir_, file_budget_, memory_);
   const cluster::NodeInfo self = Self();
   options.node = self.node;
   options.store = self.store;
@@ -339,7 +342,7 @@ void Node::MaybeResumeFromCachedMap() {
       local_status_->Map() != nullptr || worker_->MembershipStatus().ok();
   if (has_reached_placement || cached_map_ == nullptr ||
       cached_map_->cluster_id != OriginOf(identity_.cluster_id) ||
-      SystemClock().Now() < opened_ + kCachedMapFallbackDelay) {
+      SystemClock().Now() < opened_at_ + kCachedMapFallbackDelay) {
     return;
   }
   VECTRON_LOG_WARN(
@@ -392,7 +395,8 @@ Status Node::RunMaintenance() {
   const auto is_self = [this](const auto& member) { return member.node == identity_.node; };
   if (map != nullptr &&
       std::any_of(map->placement.replicas.begin(), map->placement.replicas.end(), is_self)) {
-    // The group may have been replaced while this node was partitioned (ADR 64).
+    // An unsafe recovery may have replaced the placement group while this node was partitioned (ADR
+    // 64).
     VECTRON_RETURN_IF_ERROR(CheckRemovalAndSaveMap(network_->maps()->Poll()));
   }
   // A single-node cluster needs no cached map, because placement is local.
@@ -544,12 +548,12 @@ StatusOr<std::string> Node::Readiness() const {
 }
 
 Status Node::ListenAll() {
-  if (files_.connections_max < config_.limits.connections_max ||
-      files_.shard_count_max < placement::PlacementOptions().replicas_per_worker_max) {
+  if (file_budget_.connections_max < config_.limits.connections_max ||
+      file_budget_.shard_count_max < placement::PlacementOptions().replicas_per_worker_max) {
     VECTRON_LOG_WARN(
         "this process may only have {} files open, which limits it to {} connections per interface "
         "and {} shards; raise the limit with ulimit -n",
-        OpenFilesMax(), files_.connections_max, files_.shard_count_max);
+        OpenFilesMax(), file_budget_.connections_max, file_budget_.shard_count_max);
   }
   const Budget::Options decode_budget{.memory_bytes_max = config_.limits.request_memory_bytes_max,
                                       .pool = request_memory_,
@@ -579,7 +583,7 @@ Status Node::ListenAll() {
   grpc_options.listen = config_.grpc_listen.ToString();
   grpc_options.tls = client_tls_->context();
   grpc_options.message_bytes_max = config_.limits.request_bytes_max;
-  grpc_options.connections_max = files_.connections_max;
+  grpc_options.connections_max = file_budget_.connections_max;
   memory_.Cap(&grpc_options.received_bytes_max, kQueueDivisor);
   memory_.Cap(&grpc_options.responses_bytes_max, kQueueDivisor);
   prometheus::Counter& refused =
@@ -601,7 +605,7 @@ Status Node::ListenAll() {
   rest_options.decode_budget = decode_budget;
   rest_options.backups = backups_.get();
   rest_options.limits = config_.limits;
-  rest_options.limits.connections_max = files_.connections_max;
+  rest_options.limits.connections_max = file_budget_.connections_max;
   rest_server_ = std::make_unique<api::rest::RestServer>(rest_options, access_.get(),
                                                          metrics_.get(), &SystemClock());
   return rest_server_->Start();

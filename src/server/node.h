@@ -138,7 +138,8 @@ class Node {
   Status OpenBackups();
   cluster::WorkerApi* FindWorker(NodeId node);
   cluster::NodeInfo Self() const;
-  // Exports the cluster version of `map`, which may be null, and checks that this node supports it.
+  // Exports the cluster version of `map`, which may be null, as a metric, and checks that this node
+  // supports it.
   Status CheckClusterVersion(const cluster::ClusterMapPtr& map);
   // Disables anonymous access from the network once the cluster has a named API key.
   void RequireAuthIfKeysExist();
@@ -160,7 +161,7 @@ class Node {
   const ServeConfig config_;  // with request limits that fit memory_
   const DataDir* const dir_;
   const bool is_stateless_;
-  const FileBudget files_;
+  const FileBudget file_budget_;
   const std::shared_ptr<RequestMemoryPool> request_memory_ =
       std::make_shared<RequestMemoryPool>(config_.limits.total_request_memory_bytes_max);
   Identity identity_;
@@ -168,7 +169,8 @@ class Node {
   // that wait for its responses.
   const std::unique_ptr<MetricsRegistry> metrics_;
   const std::unique_ptr<Housekeeper> housekeeper_;
-  // Sessions use these two in their callbacks, which any component below may still run.
+  // Auth sessions use the audit log and the access control in their callbacks, which any component
+  // declared below may still run.
   std::unique_ptr<auth::AuditLog> audit_log_;
   std::unique_ptr<auth::AccessControl> access_;
   std::unique_ptr<TlsReloader> client_tls_;
@@ -177,10 +179,10 @@ class Node {
   std::unique_ptr<ClusterJoiner> joiner_;
   std::unique_ptr<GenerationFile> generation_;
   cluster::ClusterMapPtr cached_map_;  // the map saved on disk, or null
-  TimePoint opened_;
+  TimePoint opened_at_;
   TimePoint next_discovery_;
   // Discovery hellos in flight. Shared with their callbacks.
-  const std::shared_ptr<std::atomic<int>> discovery_count_ = std::make_shared<std::atomic<int>>(0);
+  const std::shared_ptr<std::atomic<int>> hellos_in_flight_ = std::make_shared<std::atomic<int>>(0);
   std::unique_ptr<consensus::Host> host_;
   std::unique_ptr<LocalStatus> local_status_;
   std::unique_ptr<PlacementMember> placement_;

@@ -32,14 +32,14 @@ std::string FormatUtc(int64_t unix_seconds) {
 TlsReloader::TlsReloader(TlsFiles files, const Clock* clock, MetricsRegistry* metrics)
     : files_(std::move(files)),
       clock_(clock),
-      expiry_(prometheus::BuildGauge()
-                  .Name("vectron_tls_certificate_expiry_timestamp_seconds")
-                  .Help("Unix time at which a certificate in use expires")
-                  .Register(*metrics)),
-      reload_failed_(prometheus::BuildGauge()
-                         .Name("vectron_tls_reload_failed")
-                         .Help("1 while changed certificate files are unusable")
-                         .Register(*metrics)) {}
+      expiry_gauge_(prometheus::BuildGauge()
+                        .Name("vectron_tls_certificate_expiry_timestamp_seconds")
+                        .Help("Unix time at which a certificate in use expires")
+                        .Register(*metrics)),
+      reload_failed_gauge_(prometheus::BuildGauge()
+                               .Name("vectron_tls_reload_failed")
+                               .Help("1 while changed certificate files are unusable")
+                               .Register(*metrics)) {}
 
 StatusOr<std::unique_ptr<TlsReloader>> TlsReloader::Open(const TlsFiles& files, const Clock* clock,
                                                          MetricsRegistry* metrics) {
@@ -64,7 +64,7 @@ Status TlsReloader::Load() {
     net::TlsCredentials next;
     VECTRON_ASSIGN_OR_RETURN(next.certificate_chain, ReadPemFile(files_.certificate));
     VECTRON_ASSIGN_OR_RETURN(next.private_key, ReadPemFile(files_.key));
-    if (is_for_nodes()) {
+    if (is_internode()) {
       VECTRON_ASSIGN_OR_RETURN(next.trusted_roots, ReadPemFile(files_.ca_certificate));
       next.requires_client_certificate = true;
       next.peer_name = net::kNodeCertificateName;
@@ -73,9 +73,9 @@ Status TlsReloader::Load() {
     const Status status = Install(next);
     if (status.ok()) return status;
     return Annotate(status, fmt::format("{}, {}{}{}", files_.certificate, files_.key,
-                                        is_for_nodes() ? ", " : "", files_.ca_certificate));
+                                        is_internode() ? ", " : "", files_.ca_certificate));
   }();
-  reload_failed_.Add({{"certificate", label()}}).Set(result.ok() ? 0 : 1);
+  reload_failed_gauge_.Add({{"certificate", label()}}).Set(result.ok() ? 0 : 1);
   return result;
 }
 
@@ -88,12 +88,13 @@ Status TlsReloader::Install(const net::TlsCredentials& credentials) {
         now < validity.not_before
             ? "the certificate is not valid before " + FormatUtc(validity.not_before)
             : "the certificate expired on " + FormatUtc(validity.not_after);
-    // Refusing to start because of the client certificate would take the node's replicas down too.
-    if (context_ != nullptr || is_for_nodes()) return InvalidArgument(problem);
+    // At startup, only warn about the certificate of the client ports: refusing to start would take
+    // the node's replicas down too.
+    if (context_ != nullptr || is_internode()) return InvalidArgument(problem);
     VECTRON_LOG_WARN("{}: {}, so clients will reject it", files_.certificate, problem);
   }
   std::optional<net::Validity> root;
-  if (is_for_nodes()) {
+  if (is_internode()) {
     VECTRON_ASSIGN_OR_RETURN(root, net::VerifyOwnCertificate(credentials, now));
   }
   if (context_ == nullptr) {
@@ -102,9 +103,9 @@ Status TlsReloader::Install(const net::TlsCredentials& credentials) {
     VECTRON_RETURN_IF_ERROR(context_->Reload(credentials));
   }
   installed_ = credentials;
-  expiry_.Add({{"certificate", label()}}).Set(static_cast<double>(validity.not_after));
+  expiry_gauge_.Add({{"certificate", label()}}).Set(static_cast<double>(validity.not_after));
   if (root.has_value()) {
-    expiry_.Add({{"certificate", "node_ca"}}).Set(static_cast<double>(root->not_after));
+    expiry_gauge_.Add({{"certificate", "node_ca"}}).Set(static_cast<double>(root->not_after));
   }
   VECTRON_LOG_INFO("loaded the {} certificate {}, valid until {}", label(), files_.certificate,
                    FormatUtc(validity.not_after));

@@ -34,13 +34,13 @@ class TlsReloader {
 
   Status Load();
   Status Install(const net::TlsCredentials& credentials);
-  bool is_for_nodes() const { return !files_.ca_certificate.empty(); }
-  std::string label() const { return is_for_nodes() ? "node" : "client"; }
+  bool is_internode() const { return !files_.ca_certificate.empty(); }
+  std::string label() const { return is_internode() ? "node" : "client"; }
 
   const TlsFiles files_;
   const Clock* const clock_;
-  prometheus::Family<prometheus::Gauge>& expiry_;
-  prometheus::Family<prometheus::Gauge>& reload_failed_;
+  prometheus::Family<prometheus::Gauge>& expiry_gauge_;
+  prometheus::Family<prometheus::Gauge>& reload_failed_gauge_;
   std::shared_ptr<net::TlsContext> context_;
   net::TlsCredentials installed_;
   Status last_result_;

@@ -56,7 +56,7 @@ class TlsReloaderTest : public ::testing::Test, public Clock {
 TEST_F(TlsReloaderTest, UnusableFilesKeepThePreviousCertificate) {
   const net::KeyPair old = Issue(2 * kStart);
   const net::KeyPair next = Issue(3 * kStart);
-  const std::string foreign = net::CreateAuthority({0, 9 * kStart})->certificate;
+  const std::string other_ca = net::CreateAuthority({0, 9 * kStart})->certificate;
   Write(old, roots_);
   ASSERT_EQ(Open(), OkStatus());
   const std::pair<net::KeyPair, std::string> unusable[] = {
@@ -66,8 +66,8 @@ TEST_F(TlsReloaderTest, UnusableFilesKeepThePreviousCertificate) {
       {{next.certificate, next.private_key.substr(0, 100)}, roots_},
       {{"", ""}, roots_},
       {next, ""},
-      {next, roots_ + foreign.substr(0, 200)},
-      {next, foreign},
+      {next, roots_ + other_ca.substr(0, 200)},
+      {next, other_ca},
       {Issue(kStart - 1), roots_},
       {Issue(3 * kStart, 0, "client.example"), roots_},
       {Issue(3 * kStart, 0, "*.vectron.internal"), roots_}};
@@ -75,7 +75,7 @@ TEST_F(TlsReloaderTest, UnusableFilesKeepThePreviousCertificate) {
     Write(pair, bundle);
     EXPECT_THAT(PollAfter(1), ::testing::Pair(2.0 * kStart, true));
   }
-  Write(next, foreign + roots_);
+  Write(next, other_ca + roots_);
   EXPECT_THAT(PollAfter(1), ::testing::Pair(3.0 * kStart, false));
 }
 

@@ -32,20 +32,20 @@ bool IsPort(std::string_view text) {
 }  // namespace
 
 StatusOr<std::string> NormalizeWebOrigin(std::string_view text) {
-  constexpr std::string_view kDivider = "://";
+  constexpr std::string_view kSeparator = "://";
   const std::string lower = absl::AsciiStrToLower({text.data(), text.size()});
   const std::string_view origin = lower;
-  const size_t divider = origin.find(kDivider);
+  const size_t separator = origin.find(kSeparator);
   const auto invalid = [&] {
     return InvalidArgument(
         fmt::format("'{}' is not an origin of the form SCHEME://HOST or SCHEME://HOST:PORT, "
                     "without a path",
                     text));
   };
-  if (divider == std::string_view::npos || divider == 0) return invalid();
-  const std::string_view scheme = origin.substr(0, divider);
+  if (separator == std::string_view::npos || separator == 0) return invalid();
+  const std::string_view scheme = origin.substr(0, separator);
   if (!std::all_of(scheme.begin(), scheme.end(), IsSchemeByte)) return invalid();
-  std::string_view host = origin.substr(divider + kDivider.size());
+  std::string_view host = origin.substr(separator + kSeparator.size());
   std::string_view port;
   if (const size_t colon = host.rfind(':');
       colon != std::string_view::npos && !host.ends_with(']')) {
@@ -54,9 +54,9 @@ StatusOr<std::string> NormalizeWebOrigin(std::string_view text) {
     if (!IsPort(port)) return invalid();
   }
   if (!IsHost(host)) return invalid();
-  const bool is_default =
+  const bool is_default_port =
       (scheme == "http" && port == "80") || (scheme == "https" && port == "443");
-  if (port.empty() || is_default) return fmt::format("{}://{}", scheme, host);
+  if (port.empty() || is_default_port) return fmt::format("{}://{}", scheme, host);
   return lower;
 }
 

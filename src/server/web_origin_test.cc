@@ -6,14 +6,14 @@ namespace vectron::server {
 namespace {
 
 TEST(WebOriginTest, NormalizesToBrowserForm) {
-  const auto normal = [](std::string_view text) { return *NormalizeWebOrigin(text); };
-  EXPECT_EQ(normal("https://app.example"), "https://app.example");
-  EXPECT_EQ(normal("HTTPS://App.Example:443"), "https://app.example");
-  EXPECT_EQ(normal("http://localhost:80"), "http://localhost");
-  EXPECT_EQ(normal("http://localhost:443"), "http://localhost:443");
-  EXPECT_EQ(normal("http://[::1]"), "http://[::1]");
-  EXPECT_EQ(normal("http://[::1]:3000"), "http://[::1]:3000");
-  EXPECT_EQ(normal("chrome-extension://abcdef"), "chrome-extension://abcdef");
+  const auto normalize = [](std::string_view text) { return *NormalizeWebOrigin(text); };
+  EXPECT_EQ(normalize("https://app.example"), "https://app.example");
+  EXPECT_EQ(normalize("HTTPS://App.Example:443"), "https://app.example");
+  EXPECT_EQ(normalize("http://localhost:80"), "http://localhost");
+  EXPECT_EQ(normalize("http://localhost:443"), "http://localhost:443");
+  EXPECT_EQ(normalize("http://[::1]"), "http://[::1]");
+  EXPECT_EQ(normalize("http://[::1]:3000"), "http://[::1]:3000");
+  EXPECT_EQ(normalize("chrome-extension://abcdef"), "chrome-extension://abcdef");
 }
 
 TEST(WebOriginTest, RejectsMalformedOrigins) {

@@ -6,7 +6,7 @@ namespace vectron::shard {
 
 void BackgroundRunner::Start(std::function<void()> task, ThreadPool* pool) {
   MutexLock lock(mutex_);
-  if (running_ || closing_) return;
+  if (running_ || stopping_) return;
   running_ = pool->TrySubmit([this, task = std::move(task)] {
     task();
     MutexLock done_lock(mutex_);
@@ -17,7 +17,7 @@ void BackgroundRunner::Start(std::function<void()> task, ThreadPool* pool) {
 
 void BackgroundRunner::Stop() {
   MutexLock lock(mutex_);
-  closing_ = true;
+  stopping_ = true;
   while (running_) done_.Wait(mutex_);
 }
 
@@ -28,7 +28,7 @@ void BackgroundRunner::RequestFlush() {
 
 bool BackgroundRunner::TakeFlushRequest() {
   MutexLock lock(mutex_);
-  if (!flush_requested_ || closing_) return false;
+  if (!flush_requested_ || stopping_) return false;
   flush_requested_ = false;
   return true;
 }

@@ -31,7 +31,7 @@ class BackgroundRunner {
   Mutex mutex_;
   CondVar done_;
   bool running_ ABSL_GUARDED_BY(mutex_) = false;
-  bool closing_ ABSL_GUARDED_BY(mutex_) = false;
+  bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   // A flush was requested and has not started yet.
   bool flush_requested_ ABSL_GUARDED_BY(mutex_) = false;
 };

@@ -21,7 +21,7 @@ void CheckpointPolicy::SetCheckpoint(const IndexCounts& written, TimePoint now) 
 
 void CheckpointPolicy::AdvanceCheckpoint(TimePoint now) {
   MutexLock lock(mutex_);
-  last_ = now;
+  last_checkpoint_time_ = now;
   requested_ = false;
   pending_since_.reset();
 }
@@ -41,26 +41,27 @@ void CheckpointPolicy::Request() {
   requested_ = true;
 }
 
-// The largest number of unindexed vectors that justifies neither a wait nor another checkpoint.
+// Returns the number of unindexed vectors up to which a checkpoint is neither postponed nor
+// rewritten once they have been linked.
 uint64_t CheckpointPolicy::NegligibleBacklog(const IndexCounts& index) const {
   return std::max(options_.changed_min, index.vector_count / kBacklogDivisor);
 }
 
 // Returns how many of the checkpoint's unindexed vectors have been linked since. Vectors are linked
 // in insertion order, so the decrease of the backlog is a lower bound.
-uint64_t CheckpointPolicy::LinkedSince(const IndexCounts& index) const {
+uint64_t CheckpointPolicy::LinkedSinceCheckpoint(const IndexCounts& index) const {
   const uint64_t before = checkpoint_ ? checkpoint_->unindexed_vector_count : index.vector_count;
   return before - std::min(before, index.unindexed_vector_count);
 }
 
 bool CheckpointPolicy::HasManyNewLinks(const IndexCounts& index) const {
-  return LinkedSince(index) > NegligibleBacklog(index);
+  return LinkedSinceCheckpoint(index) > NegligibleBacklog(index);
 }
 
 bool CheckpointPolicy::HasEnoughChanges(const IndexCounts& index) const {
   if (!checkpoint_.has_value()) return requested_ || index.vector_count > 0;
   const uint64_t unsaved_changes =
-      index.change_count - checkpoint_->change_count + LinkedSince(index);
+      index.change_count - checkpoint_->change_count + LinkedSinceCheckpoint(index);
   return unsaved_changes >= options_.changed_min &&
          static_cast<double>(unsaved_changes) >=
              options_.changed_fraction * static_cast<double>(index.vector_count);
@@ -83,12 +84,13 @@ bool CheckpointPolicy::IsDue(const IndexCounts& index, TimePoint now) {
   MutexLock lock(mutex_);
   SampleBacklog(index, now);
   const bool is_shrinking = is_shrinking_ && index.unindexed_vector_count > 0;
-  const bool is_linked = !is_shrinking && index.unindexed_vector_count <= NegligibleBacklog(index);
-  if (is_linked && HasManyNewLinks(index)) return true;
-  const bool is_pending = requested_ || now - last_ >= options_.interval;
+  const bool is_backlog_drained =
+      !is_shrinking && index.unindexed_vector_count <= NegligibleBacklog(index);
+  if (is_backlog_drained && HasManyNewLinks(index)) return true;
+  const bool is_pending = requested_ || now - last_checkpoint_time_ >= options_.interval;
   if (!is_pending || !HasEnoughChanges(index)) return false;
   if (!pending_since_.has_value()) pending_since_ = now;
-  return is_linked ||
+  return is_backlog_drained ||
          now - *pending_since_ >= options_.wait_max * (is_shrinking ? kDrainFactor : 1);
 }
 

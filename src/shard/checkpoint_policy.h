@@ -38,11 +38,13 @@ class CheckpointPolicy {
     uint64_t unindexed_vector_count = 0;  // Vectors not yet linked into the graph.
   };
 
-  CheckpointPolicy(const Options& options, TimePoint now) : options_(options), last_(now) {}
+  CheckpointPolicy(const Options& options, TimePoint now)
+      : options_(options), last_checkpoint_time_(now) {}
 
   // Records that a checkpoint with these counters exists.
   void SetCheckpoint(const IndexCounts& written, TimePoint now);
-  // Records that the existing checkpoint was relabeled as current. Requires IsUnchanged.
+  // Records that the existing checkpoint was reused for a later log index instead of being
+  // rewritten. Requires IsUnchanged.
   void AdvanceCheckpoint(TimePoint now);
   // Records that the checkpoint was deleted.
   void ClearCheckpoint();
@@ -59,7 +61,8 @@ class CheckpointPolicy {
 
  private:
   uint64_t NegligibleBacklog(const IndexCounts& index) const;
-  uint64_t LinkedSince(const IndexCounts& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  uint64_t LinkedSinceCheckpoint(const IndexCounts& index) const
+      ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasEnoughChanges(const IndexCounts& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   bool HasManyNewLinks(const IndexCounts& index) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   void SampleBacklog(const IndexCounts& index, TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
@@ -67,7 +70,7 @@ class CheckpointPolicy {
   const Options options_;
   mutable Mutex mutex_;
   std::optional<IndexCounts> checkpoint_ ABSL_GUARDED_BY(mutex_);
-  TimePoint last_ ABSL_GUARDED_BY(mutex_);
+  TimePoint last_checkpoint_time_ ABSL_GUARDED_BY(mutex_);
   bool requested_ ABSL_GUARDED_BY(mutex_) = false;
   // When a checkpoint first had enough changes and was requested (explicitly or by the interval).
   std::optional<TimePoint> pending_since_ ABSL_GUARDED_BY(mutex_);

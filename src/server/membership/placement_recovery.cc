@@ -23,7 +23,8 @@ namespace {
 constexpr std::chrono::seconds kStartupPollTimeout{1};
 constexpr std::chrono::seconds kSurveyCallTimeout{2};
 constexpr std::chrono::milliseconds kSurveyRetryDelay{200};
-// Long enough for a node that has just started to fall back to its cached map.
+// Time limit for collecting the other nodes' cluster maps. It is long enough for a node that has
+// just started to fall back to its cached map.
 constexpr std::chrono::seconds kSurveyTimeMax{15};
 
 // Invokes call(node, deadline, done) for all nodes in parallel, and returns the successful
@@ -63,7 +64,7 @@ void KeepNewer(const cluster::ClusterMapPtr& map, const Identity& identity,
   if (*newest == nullptr || map->version > (*newest)->version) *newest = map;
 }
 
-bool ShowsRemoved(const cluster::ClusterMap& map, NodeId node) {
+bool IsMarkedRemoved(const cluster::ClusterMap& map, NodeId node) {
   return std::any_of(map.nodes.begin(), map.nodes.end(), [node](const cluster::NodeInfo& info) {
     return info.node == node && info.state == cluster::NodeState::kRemoved;
   });
@@ -71,7 +72,7 @@ bool ShowsRemoved(const cluster::ClusterMap& map, NodeId node) {
 
 bool AreLostNodesRemoved(const placement::RecoverySurvey& survey) {
   return std::all_of(survey.lost.begin(), survey.lost.end(),
-                     [&](NodeId node) { return ShowsRemoved(*survey.newest, node); });
+                     [&](NodeId node) { return IsMarkedRemoved(*survey.newest, node); });
 }
 
 // A recovering node serves no map, so two nodes that recover at once both fail this step.
@@ -101,7 +102,8 @@ void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoverySurvey* 
   for (const auto& [node, hello] : hellos) survey->running.insert(node);
 }
 
-// The call is relayed by other nodes, so it also detects a quorum that only this node cannot reach.
+// Returns INVALID_ARGUMENT if the placement group still serves GetMap. Other nodes relay the call,
+// so it also detects a quorum that only this node cannot reach.
 Status CheckPlacementIsDown(cluster::PlacementApi* api) {
   const auto map = SyncCall<cluster::ClusterMapPtr>(
       [api](auto done) { api->GetMap(SystemClock().Now() + kSurveyCallTimeout, std::move(done)); });
@@ -146,14 +148,14 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
                      identity->node.value());
     return OkStatus();
   }
-  const ReplicaId in_log = PlacementReplicaInLog(*environment.host);
-  const bool was_interrupted = in_log != identity->placement_replica;
+  const ReplicaId replica_in_log = PlacementReplicaInLog(*environment.host);
+  const bool was_interrupted = replica_in_log != identity->placement_replica;
   cluster::ClusterMapPtr checkpointed;
-  if (in_log != ReplicaId()) {
+  if (replica_in_log != ReplicaId()) {
     VECTRON_ASSIGN_OR_RETURN(checkpointed, placement::LoadCheckpointedMap(options.dir));
-    const std::vector<cluster::ShardReplica> only_self = {{in_log, identity->node}};
+    const std::vector<cluster::ShardReplica> only_self = {{replica_in_log, identity->node}};
     if (was_interrupted && checkpointed->placement.replicas == only_self) {
-      return RecordPlacementReplica(config.data_dir, in_log, identity);
+      return RecordPlacementReplica(config.data_dir, replica_in_log, identity);
     }
   }
   placement::RecoverySurvey survey;
@@ -166,7 +168,8 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
   }
   ProbeLostNodes(network->channels(), &survey);
   VECTRON_ASSIGN_OR_RETURN(placement::RecoverPlacement command, placement::PlanRecovery(survey));
-  if (in_log == ReplicaId()) return InvalidArgument("this node has no log of the placement group");
+  if (replica_in_log == ReplicaId())
+    return InvalidArgument("this node has no log of the placement group");
   VECTRON_RETURN_IF_ERROR(CheckPlacementIsDown(network->placement()));
   const std::string description = placement::DescribeRecovery(survey);
   if (!config.accept_data_loss) {
@@ -174,7 +177,7 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
         fmt::format("nothing was changed. With --accept-data-loss, {}", description));
   }
   VECTRON_LOG_WARN("unsafe recovery: {}", description);
-  if (was_interrupted) command.member.replica = in_log;
+  if (was_interrupted) command.member.replica = replica_in_log;
   options.node = identity->node;
   options.self = identity->placement_replica;
   VECTRON_RETURN_IF_ERROR(placement::CommitRecovery(command, options, environment));
@@ -194,7 +197,7 @@ cluster::ClusterMapPtr FetchNewestMap(const Identity& identity, cluster::Cluster
 
 Status CheckNotRemoved(const Identity& identity, const cluster::ClusterMapPtr& map) {
   if (map == nullptr || map->cluster_id != OriginOf(identity.cluster_id) ||
-      !ShowsRemoved(*map, identity.node)) {
+      !IsMarkedRemoved(*map, identity.node)) {
     return OkStatus();
   }
   return InvalidArgument(

@@ -22,8 +22,8 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
                              const placement::PlacementEnvironment& environment,
                              PeerNetwork* network, Identity* identity);
 
-// Returns the newest of `known`, which may be null, and the maps of the nodes that respond within
-// a second.
+// Fetches the cluster maps of the other nodes, waiting at most one second. Returns the newest among
+// those maps and `known`, which may be null.
 cluster::ClusterMapPtr FetchNewestMap(const Identity& identity, cluster::ClusterMapPtr known,
                                       cluster::PeerChannels* channels);
 

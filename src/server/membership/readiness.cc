@@ -14,8 +14,8 @@ namespace {
 using Group = cluster::ClusterStatus::Group;
 using Replica = cluster::ClusterStatus::Replica;
 
-// Longer than placement needs to detect a dead worker. Until then, a node cannot distinguish a
-// shard's failure from its own.
+// How long a node stays ready while its probes fail. This is longer than placement needs to detect
+// a dead worker; until then, a node cannot distinguish a shard's failure from its own.
 constexpr std::chrono::seconds kProbeFailureGrace{8};
 // A group with a live quorum that elects no leader in this time counts as unavailable.
 constexpr std::chrono::seconds kLeaderlessMax{30};
@@ -51,7 +51,8 @@ Voters VotersOf(const Group& group, NodeId self) {
   return voters;
 }
 
-// Whether a voter's node was removed, or its address was taken over, as by a wiped node.
+// Whether a voter's node was removed, or another node has taken over its address (for example, the
+// same machine after its disk was wiped).
 bool HasReplacedVoter(const Group& group, const cluster::ClusterStatus& status) {
   for (const cluster::ClusterStatus::Node& node : status.nodes) {
     const bool is_replaced = node.info.state == cluster::NodeState::kRemoved ||
@@ -95,7 +96,7 @@ Status DiagnoseProbeFailure(const cluster::ClusterStatus& status, const cluster:
   return needs_worker && !has_worker ? NotReady("no worker is alive") : OkStatus();
 }
 
-std::string Warnings(const cluster::ClusterStatus& local) {
+std::string FormatWarnings(const cluster::ClusterStatus& local) {
   std::string text;
   if (!local.placement_error.empty()) {
     text = fmt::format("collections cannot be created or changed: {}\n", local.placement_error);
@@ -126,7 +127,7 @@ StatusOr<std::string> ReadinessChecker::Check() {
   if (serving_status.ok()) last_served_ = now;
   if (!last_served_.has_value() || now - *last_served_ > kProbeFailureGrace) return serving_status;
   was_ready_ = true;
-  return Warnings(local);
+  return FormatWarnings(local);
 }
 
 Status ReadinessChecker::CheckRecovered(const cluster::ClusterStatus& local) {
@@ -186,7 +187,7 @@ Status ReadinessChecker::CheckServing(const cluster::ClusterStatus& local) {
 }
 
 Status ReadinessChecker::ProbeShards(const cluster::ClusterStatus& status) {
-  // In a healthy cluster a check needs only this one read.
+  // Try the last successful probe first, so that a check in a healthy cluster costs one read.
   if (last_good_probe_.has_value() && environment_.probe({*last_good_probe_}).front().ok()) {
     return OkStatus();
   }
@@ -200,7 +201,7 @@ Status ReadinessChecker::ProbeShards(const cluster::ClusterStatus& status) {
     }
   }
   if (probes.empty()) return NotReady("no shard has a quorum");
-  // Successive checks cover all replicas.
+  // Rotate the starting point, so that successive checks cover all replicas.
   const auto first = static_cast<ptrdiff_t>(next_probe_ % probes.size());
   std::rotate(probes.begin(), probes.begin() + first, probes.end());
   probes.resize(std::min(probes.size(), kServingProbesMax));

@@ -42,19 +42,20 @@ class ReadinessTest : public ::testing::Test {
     group.leader.reset();
     group.replicas[1].live = group.replicas[2].live = false;
     group.blocked_reason = "no quorum";
-    failing_.insert(group.group);
+    failing_groups_.insert(group.group);
   }
 
   ReadinessChecker Start(uint64_t node, cluster::Roles roles = {}) {
     const auto placement = [this]() -> StatusOr<cluster::ClusterStatus> {
       ++placement_calls_;
-      if (failing_.contains(kPlacementGroup)) return MakeError(Reason::kUnavailable, "timeout");
+      if (failing_groups_.contains(kPlacementGroup))
+        return MakeError(Reason::kUnavailable, "timeout");
       return status_;
     };
     const auto probe = [this](const std::vector<ReadinessChecker::Probe>& probes) {
       std::vector<Status> results(probes.size());
       for (size_t i = 0; i < probes.size(); ++i) {
-        if (failing_.contains(probes[i].group)) results[i] = Internal("timeout");
+        if (failing_groups_.contains(probes[i].group)) results[i] = Internal("timeout");
       }
       return results;
     };
@@ -63,19 +64,19 @@ class ReadinessTest : public ::testing::Test {
 
   vectron::testing::ManualClock clock_;
   cluster::ClusterStatus status_;
-  std::set<GroupId> failing_;
+  std::set<GroupId> failing_groups_;
   int placement_calls_ = 0;
 };
 
-TEST_F(ReadinessTest, RestartedNodeWaitsForEveryReplicaOnce) {
+TEST_F(ReadinessTest, RestartedNodeWaitsForAllReplicasOnlyAtStartup) {
   ReadinessChecker checker = Start(2);
-  failing_ = {GroupId(17)};
+  failing_groups_ = {GroupId(17)};
   EXPECT_FALSE(checker.Check().ok());
   clock_.Advance(seconds(600));
   EXPECT_FALSE(checker.Check().ok());
-  failing_.clear();
+  failing_groups_.clear();
   EXPECT_TRUE(checker.Check().ok());
-  failing_ = {GroupId(17)};
+  failing_groups_ = {GroupId(17)};
   placement_calls_ = 0;
   clock_.Advance(seconds(600));
   EXPECT_TRUE(checker.Check().ok());
@@ -129,14 +130,14 @@ TEST_F(ReadinessTest, UnavailableShardLeavesEveryNodeReady) {
 
 TEST_F(ReadinessTest, ShardThatNeverElectsALeaderStopsBlocking) {
   status_.groups[1].leader.reset();
-  failing_ = {GroupId(16)};
+  failing_groups_ = {GroupId(16)};
   ReadinessChecker checker = Start(1);
   EXPECT_FALSE(checker.Check().ok());
   clock_.Advance(seconds(31));
   EXPECT_TRUE(checker.Check().ok());
 }
 
-TEST_F(ReadinessTest, WithoutPlacementOneShardIsEnough) {
+TEST_F(ReadinessTest, ReadyWithoutPlacementWhileOneShardServes) {
   status_.placement_error = "placement has no quorum";
   LoseQuorum(0);
   LoseQuorum(1);
@@ -158,12 +159,12 @@ TEST_F(ReadinessTest, GatewayWaitsForTheFirstWorker) {
 TEST_F(ReadinessTest, GatewayPartitionedFromHealthyShardsIsNotReady) {
   ReadinessChecker checker = Start(0);
   EXPECT_TRUE(checker.Check().ok());
-  failing_ = {GroupId(16), GroupId(17)};
+  failing_groups_ = {GroupId(16), GroupId(17)};
   EXPECT_TRUE(checker.Check().ok()) << "one failed probe is tolerated";
   EXPECT_FALSE(Start(0).Check().ok());
   clock_.Advance(seconds(9));
   EXPECT_FALSE(checker.Check().ok());
-  failing_.erase(GroupId(17));
+  failing_groups_.erase(GroupId(17));
   EXPECT_TRUE(checker.Check().ok());
 }
 
