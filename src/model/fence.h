@@ -58,7 +58,7 @@ inline FenceScope ScopeUnion(FenceScope a, FenceScope b) {
 
 // Returns the STALE_EPOCH error with which a shard rejects a fenced request. For a write, the
 // outcome is definite: no attempt with that stamp has been or will be applied.
-inline Status Fenced() {
+inline Status FencedError() {
   return MakeError(Reason::kStaleEpoch, "the request was resolved with outdated metadata",
                    {{"fence", "rejected"}});
 }

@@ -100,8 +100,8 @@ Status ValidateDatatype(const VectorConfig& config, std::span<const float> value
 Status ValidateMulti(const VectorConfig& config, std::span<const float> values) {
   if (values.empty()) return InvalidArgument("multivector is empty");
   for (size_t i = 0; i < values.size(); i += config.dimension) {
-    const auto one = values.subspan(i, std::min<size_t>(config.dimension, values.size() - i));
-    VECTRON_RETURN_IF_ERROR(ValidateDense(config, one));
+    const auto row = values.subspan(i, std::min<size_t>(config.dimension, values.size() - i));
+    VECTRON_RETURN_IF_ERROR(ValidateDense(config, row));
   }
   return OkStatus();
 }
@@ -175,33 +175,34 @@ Status ValidatePoint(const CollectionConfig& config, const Point& point, const L
   return point.payload.empty() ? OkStatus() : ValidatePayload(point.payload, limits);
 }
 
-// Omits an invalid id, which may be too long or unprintable.
+// Identifies a point in an error message. Omits an invalid id, which may be too long or
+// unprintable.
 std::string PointLabel(size_t position, const PointId& id) {
   if (!ValidateId(id).ok()) return fmt::format("point {}", position);
   return fmt::format("point {} (id {})", position, id.ToString());
 }
 
-Status RequireAny(std::string_view what, size_t count) {
+Status RequireNonEmpty(std::string_view what, size_t count) {
   return count > 0 ? OkStatus() : InvalidArgument(fmt::format("the request has no {}", what));
 }
 
 Status ValidateCount(std::string_view what, size_t count, size_t count_max) {
-  if (count <= count_max) return RequireAny(what, count);
+  if (count <= count_max) return RequireNonEmpty(what, count);
   return LimitExceeded(fmt::format("the number of {}", what), count, count_max);
 }
 
 // A committed write cannot be aborted, so its per-point cost is checked against the budgets before
 // it is proposed.
 Status ValidateWriteSize(size_t point_count, const Limits& limits) {
-  const uint64_t by_memory = limits.request_memory_bytes_max / kWritePointBytes;
-  const uint64_t by_work = limits.write_work_max / work::kRecord;
-  if (point_count <= std::min(by_memory, by_work)) return OkStatus();
+  const uint64_t points_max_by_memory = limits.request_memory_bytes_max / kWritePointBytes;
+  const uint64_t points_max_by_work = limits.write_work_max / work::kRecord;
+  if (point_count <= std::min(points_max_by_memory, points_max_by_work)) return OkStatus();
   return MakeError(
       Reason::kLimitExceeded,
       fmt::format("a write to {} points exceeds the {} budget, which covers {} points; "
                   "use smaller batches",
-                  point_count, by_memory < by_work ? "memory" : "work",
-                  std::min(by_memory, by_work)));
+                  point_count, points_max_by_memory < points_max_by_work ? "memory" : "work",
+                  std::min(points_max_by_memory, points_max_by_work)));
 }
 
 Status ValidateWrittenIds(const std::vector<PointId>& ids, const Limits& limits) {
@@ -216,7 +217,7 @@ Status ValidateCondition(const FilterRef& condition) {
 
 Status Validate(const CollectionConfig& config, const UpsertPoints& op, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
-  VECTRON_RETURN_IF_ERROR(RequireAny("points", op.points.size()));
+  VECTRON_RETURN_IF_ERROR(RequireNonEmpty("points", op.points.size()));
   VECTRON_RETURN_IF_ERROR(ValidateWriteSize(op.points.size(), limits));
   for (size_t i = 0; i < op.points.size(); ++i) {
     Status status = ValidatePoint(config, op.points[i], limits);
@@ -230,9 +231,10 @@ Status Validate(const CollectionConfig&, const DeletePoints& op, const Limits& l
 }
 
 // The payload is written to every point, so a small request can cause a large write. The points'
-// existing payloads are available only on the shard, which counts them during apply.
-Status ValidateChange(const std::vector<PointId>& ids, std::string_view payload,
-                      const Limits& limits) {
+// existing payloads are available only on the shard, which checks their size when it applies the
+// write.
+Status ValidatePayloadUpdate(const std::vector<PointId>& ids, std::string_view payload,
+                             const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateWrittenIds(ids, limits));
   VECTRON_RETURN_IF_ERROR(ValidatePayload(payload, limits));
   const uint64_t written_bytes = uint64_t{ids.size()} * payload.size();
@@ -252,17 +254,18 @@ Status Validate(const CollectionConfig&, const SetPayload& op, const Limits& lim
                          limits.payload_depth_max);
   }
   inner.payload_depth_max -= op.at.steps.size();
-  return ValidateChange(op.ids, op.payload, inner);
+  return ValidatePayloadUpdate(op.ids, op.payload, inner);
 }
 
 Status Validate(const CollectionConfig&, const OverwritePayload& op, const Limits& limits) {
-  return ValidateChange(op.ids, op.payload, limits);
+  return ValidatePayloadUpdate(op.ids, op.payload, limits);
 }
 
 Status Validate(const CollectionConfig&, const DeletePayloadKeys& op, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateWrittenIds(op.ids, limits));
-  VECTRON_RETURN_IF_ERROR(RequireAny("payload keys", op.keys.size() + op.paths.size()));
-  // Apply has no memory budget, and deletions are accepted even when memory is nearly full.
+  VECTRON_RETURN_IF_ERROR(RequireNonEmpty("payload keys", op.keys.size() + op.paths.size()));
+  // Limit the number of keys here, because applying a write has no memory budget and deletions are
+  // accepted even when memory is nearly full.
   size_t key_count = op.keys.size();
   for (const PayloadPath& path : op.paths) key_count += path.steps.size();
   const size_t key_count_max = limits.request_memory_bytes_max / kDeletedKeyBytes;
@@ -279,7 +282,7 @@ Status Validate(const CollectionConfig&, const ClearPayload& op, const Limits& l
 
 Status Validate(const CollectionConfig& config, const UpdateVectors& op, const Limits& limits) {
   VECTRON_RETURN_IF_ERROR(ValidateCondition(op.condition));
-  VECTRON_RETURN_IF_ERROR(RequireAny("points", op.points.size()));
+  VECTRON_RETURN_IF_ERROR(RequireNonEmpty("points", op.points.size()));
   VECTRON_RETURN_IF_ERROR(ValidateWriteSize(op.points.size(), limits));
   for (size_t i = 0; i < op.points.size(); ++i) {
     const Point& point = op.points[i];
@@ -323,7 +326,7 @@ Status ValidateExamples(const VectorConfig& config, const ExampleScoring& exampl
                          examples.kind == ExampleScoring::Kind::kContext;
   // Discovery needs no pairs. Without them it is a nearest neighbor search for the target.
   if (examples.kind != ExampleScoring::Kind::kDiscover) {
-    VECTRON_RETURN_IF_ERROR(RequireAny("examples", count));
+    VECTRON_RETURN_IF_ERROR(RequireNonEmpty("examples", count));
   }
   if (is_paired && examples.positives.size() != examples.negatives.size()) {
     return InvalidArgument("every pair needs a positive and a negative example");
@@ -424,7 +427,7 @@ Status ValidateAggregation(const CollectionConfig& config, const AggregationQuer
 }
 
 Status ValidateIds(const std::vector<PointId>& ids) {
-  VECTRON_RETURN_IF_ERROR(RequireAny("ids", ids.size()));
+  VECTRON_RETURN_IF_ERROR(RequireNonEmpty("ids", ids.size()));
   for (size_t i = 0; i < ids.size(); ++i) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
     Status status = ValidateId(ids[i]);

@@ -8,7 +8,8 @@ namespace vectron {
 
 // Request validation. The gateway runs it before sending a request, and the worker runs it again
 // before proposing or searching. Errors are INVALID_ARGUMENT or LIMIT_EXCEEDED, and identify the
-// point ("point 17 (id 42): ...") and the field or limit. It charges this thread's budget.
+// point ("point 17 (id 42): ...") and the field or limit. Validation work counts toward this
+// thread's budget (base/budget.h).
 
 Status ValidateWrite(const CollectionConfig& config, const WriteOp& op, const Limits& limits);
 Status ValidateSearch(const CollectionConfig& config, const SearchQuery& query);

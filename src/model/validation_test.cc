@@ -15,7 +15,7 @@ using ::testing::StartsWith;
 constexpr float kNaN = std::numeric_limits<float>::quiet_NaN();
 constexpr float kInfinity = std::numeric_limits<float>::infinity();
 
-CollectionConfig OneVector(Metric metric, uint32_t dimension = 4) {
+CollectionConfig SingleVectorConfig(Metric metric, uint32_t dimension = 4) {
   return {.name = "c", .vectors = {{.name = "", .dimension = dimension, .metric = metric}}};
 }
 
@@ -37,24 +37,25 @@ Status ValidateUpsertEndingWith(const CollectionConfig& config, std::vector<floa
 
 TEST(ValidationTest, AcceptsValidPoints) {
   for (Metric metric : {Metric::kL2, Metric::kCosine, Metric::kDot}) {
-    EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(metric), {0, 0, 0, 1}).ok());
-    EXPECT_TRUE(
-        ValidateUpsertEndingWith(OneVector(metric), {0, 0, 0, -1}, R"({"a":[1,{"b":null}]})").ok());
+    EXPECT_TRUE(ValidateUpsertEndingWith(SingleVectorConfig(metric), {0, 0, 0, 1}).ok());
+    EXPECT_TRUE(ValidateUpsertEndingWith(SingleVectorConfig(metric), {0, 0, 0, -1},
+                                         R"({"a":[1,{"b":null}]})")
+                    .ok());
   }
-  EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kL2), {0, 0, 0, 0}).ok());
+  EXPECT_TRUE(ValidateUpsertEndingWith(SingleVectorConfig(Metric::kL2), {0, 0, 0, 0}).ok());
 }
 
 TEST(ValidationTest, ErrorIdentifiesPointWithWrongDimension) {
-  const Status status = ValidateUpsertEndingWith(OneVector(Metric::kL2), {1, 2, 3});
+  const Status status = ValidateUpsertEndingWith(SingleVectorConfig(Metric::kL2), {1, 2, 3});
   EXPECT_EQ(ReasonOf(status), Reason::kInvalidArgument);
   EXPECT_EQ(status.message(), "point 42 (id 1000): vector: dimension 3, expected 4");
-  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(OneVector(Metric::kL2), {})),
+  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(SingleVectorConfig(Metric::kL2), {})),
               HasSubstr("dimension 0"));
 }
 
 TEST(ValidationTest, RejectsNaNAndInfinityAtEveryPosition) {
   for (uint32_t dimension : {1u, 3u, 15u, 16u, 17u, 100u, 128u}) {
-    const CollectionConfig config = OneVector(Metric::kL2, dimension);
+    const CollectionConfig config = SingleVectorConfig(Metric::kL2, dimension);
     for (uint32_t position = 0; position < dimension; ++position) {
       for (float bad : {kNaN, kInfinity, -kInfinity}) {
         std::vector<float> values(dimension, 0.5f);
@@ -70,13 +71,14 @@ TEST(ValidationTest, RejectsNaNAndInfinityAtEveryPosition) {
 }
 
 TEST(ValidationTest, RejectsVectorsWhoseDistancesWouldOverflow) {
-  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(OneVector(Metric::kL2), {3e38f, 0, 0, 0})),
-              HasSubstr("norm is too large"));
-  EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kL2), {9e18f, 0, 0, 0}).ok());
+  EXPECT_THAT(
+      MessageOf(ValidateUpsertEndingWith(SingleVectorConfig(Metric::kL2), {3e38f, 0, 0, 0})),
+      HasSubstr("norm is too large"));
+  EXPECT_TRUE(ValidateUpsertEndingWith(SingleVectorConfig(Metric::kL2), {9e18f, 0, 0, 0}).ok());
 }
 
 TEST(ValidationTest, RejectsComponentsThatOverflowFloat16) {
-  CollectionConfig config = OneVector(Metric::kL2);
+  CollectionConfig config = SingleVectorConfig(Metric::kL2);
   config.vectors[0].datatype = Datatype::kFloat16;
   EXPECT_TRUE(ValidateUpsertEndingWith(config, {0, -65'519, 0, 0}).ok());
   EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(config, {0, -65'520, 0, 0})),
@@ -84,39 +86,40 @@ TEST(ValidationTest, RejectsComponentsThatOverflowFloat16) {
 }
 
 TEST(ValidationTest, AcceptsZeroAndTinyVectors) {
-  EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kCosine), {0, 0, 0, 0}).ok());
+  EXPECT_TRUE(ValidateUpsertEndingWith(SingleVectorConfig(Metric::kCosine), {0, 0, 0, 0}).ok());
   // The squares of these values underflow to zero in float32.
   for (const float tiny : {1e-30f, -std::numeric_limits<float>::denorm_min()}) {
-    EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kCosine), {tiny, 0, 0, 0}).ok()) << tiny;
+    EXPECT_TRUE(ValidateUpsertEndingWith(SingleVectorConfig(Metric::kCosine), {tiny, 0, 0, 0}).ok())
+        << tiny;
   }
-  EXPECT_TRUE(ValidateUpsertEndingWith(OneVector(Metric::kDot), {0, 0, 0, 0}).ok());
+  EXPECT_TRUE(ValidateUpsertEndingWith(SingleVectorConfig(Metric::kDot), {0, 0, 0, 0}).ok());
 }
 
 TEST(ValidationTest, ChecksVectorNames) {
-  CollectionConfig config = OneVector(Metric::kL2, 2);
+  CollectionConfig config = SingleVectorConfig(Metric::kL2, 2);
   config.vectors.push_back({.name = "image", .dimension = 1});
-  const auto store = [&](std::vector<NamedVector> vectors) {
+  const auto upsert_error = [&](std::vector<NamedVector> vectors) {
     const Point point{.id = PointId(uint64_t{5}), .vectors = std::move(vectors)};
     return MessageOf(ValidateWrite(config, UpsertPoints{{point}}, Limits{}));
   };
-  EXPECT_EQ(store({{"", {1, 2}}, {"image", {1}}}), "");
-  EXPECT_EQ(store({{"image", {1}}, {"", {1, 2}}}), "");
+  EXPECT_EQ(upsert_error({{"", {1, 2}}, {"image", {1}}}), "");
+  EXPECT_EQ(upsert_error({{"image", {1}}, {"", {1, 2}}}), "");
   // A point may omit some or all vectors.
-  EXPECT_EQ(store({{"", {1, 2}}}), "");
-  EXPECT_EQ(store({}), "");
-  EXPECT_EQ(store({{"x", {1, 2}}}),
+  EXPECT_EQ(upsert_error({{"", {1, 2}}}), "");
+  EXPECT_EQ(upsert_error({}), "");
+  EXPECT_EQ(upsert_error({{"x", {1, 2}}}),
             "point 0 (id 5): collection 'c' has no vector 'x', it has '', 'image'");
-  EXPECT_EQ(store({{"", {1, 2}}, {"image", {1, 2}}}),
+  EXPECT_EQ(upsert_error({{"", {1, 2}}, {"image", {1, 2}}}),
             "point 0 (id 5): vector 'image': dimension 2, expected 1");
-  EXPECT_EQ(store({{"", {1, 2}}, {"image", {1}}, {"sound", {1}}}),
+  EXPECT_EQ(upsert_error({{"", {1, 2}}, {"image", {1}}, {"sound", {1}}}),
             "point 0 (id 5): collection 'c' has no vector 'sound', it has '', 'image'");
-  EXPECT_EQ(store({{"", {1, 2}}, {"image", {1}}, {"image", {2}}}),
+  EXPECT_EQ(upsert_error({{"", {1, 2}}, {"image", {1}}, {"image", {2}}}),
             "point 0 (id 5): vector 'image' is given twice");
 }
 
 TEST(ValidationTest, DeletedKeysMustFitTheMemoryBudget) {
   const Limits limits{.request_memory_bytes_max = 4 * kDeletedKeyBytes};
-  const CollectionConfig config = OneVector(Metric::kL2, 1);
+  const CollectionConfig config = SingleVectorConfig(Metric::kL2, 1);
   DeletePayloadKeys op{{PointId(uint64_t{1})}, {"a"}, {*PayloadPath::Parse("b[].c")}};
   EXPECT_TRUE(ValidateWrite(config, op, limits).ok());
   op.keys.push_back("d");
@@ -128,7 +131,7 @@ TEST(ValidationTest, DeletedKeysMustFitTheMemoryBudget) {
 TEST(ValidationTest, ChecksBatchesAndIds) {
   Limits limits;
   limits.request_memory_bytes_max = 2 * kWritePointBytes;
-  const CollectionConfig config = OneVector(Metric::kL2, 1);
+  const CollectionConfig config = SingleVectorConfig(Metric::kL2, 1);
   EXPECT_EQ(ValidateWrite(config, UpsertPoints{}, limits).message(), "the request has no points");
   UpsertPoints three{{MakePoint(1, {1}), MakePoint(2, {1}), MakePoint(3, {1})}};
   const Status status = ValidateWrite(config, three, limits);
@@ -147,16 +150,17 @@ TEST(ValidationTest, ChecksBatchesAndIds) {
 }
 
 TEST(ValidationTest, ChecksPayloads) {
-  const CollectionConfig config = OneVector(Metric::kL2);
-  const std::vector<float> good = {1, 2, 3, 4};
-  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(config, good, "[1]")),
+  const CollectionConfig config = SingleVectorConfig(Metric::kL2);
+  const std::vector<float> valid_vector = {1, 2, 3, 4};
+  EXPECT_THAT(MessageOf(ValidateUpsertEndingWith(config, valid_vector, "[1]")),
               StartsWith("point 42 (id 1000): payload: "));
-  EXPECT_FALSE(ValidateUpsertEndingWith(config, good, R"({"a":)").ok());
-  EXPECT_FALSE(ValidateUpsertEndingWith(config, good, R"({"a":1} x)").ok());
+  EXPECT_FALSE(ValidateUpsertEndingWith(config, valid_vector, R"({"a":)").ok());
+  EXPECT_FALSE(ValidateUpsertEndingWith(config, valid_vector, R"({"a":1} x)").ok());
   const std::string large = R"({"a":")" + std::string(1 << 20, 'x') + R"("})";
-  EXPECT_EQ(ReasonOf(ValidateUpsertEndingWith(config, good, large)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(ValidateUpsertEndingWith(config, valid_vector, large)),
+            Reason::kLimitExceeded);
   const std::string deep = R"({"a":)" + std::string(64, '[') + std::string(64, ']') + "}";
-  EXPECT_EQ(ReasonOf(ValidateUpsertEndingWith(config, good, deep)), Reason::kLimitExceeded);
+  EXPECT_EQ(ReasonOf(ValidateUpsertEndingWith(config, valid_vector, deep)), Reason::kLimitExceeded);
   const std::vector<PointId> ids = {PointId(uint64_t{1})};
   EXPECT_TRUE(ValidateWrite(config, SetPayload{ids, "{}"}, Limits{}).ok());
   EXPECT_FALSE(ValidateWrite(config, SetPayload{ids, ""}, Limits{}).ok());
@@ -172,26 +176,27 @@ TEST(ValidationTest, ChecksSparseVectorsAndMultivectors) {
   CollectionConfig config;
   config.vectors = {{.name = "words", .metric = Metric::kDot, .kind = VectorKind::kSparse},
                     {.name = "parts", .dimension = 2, .kind = VectorKind::kMulti}};
-  const auto store = [&](NamedVector vector) {
+  const auto upsert_error = [&](NamedVector vector) {
     const Point point{.id = PointId(uint64_t{5}), .vectors = {std::move(vector)}};
     return MessageOf(ValidateWrite(config, UpsertPoints{{point}}, Limits{}));
   };
-  EXPECT_EQ(store({"words", {1, 2}, {3, 9}}), "");
-  EXPECT_EQ(store({"words", {}}), "");
-  EXPECT_EQ(store({"words", {1, 2}, {3}}),
+  EXPECT_EQ(upsert_error({"words", {1, 2}, {3, 9}}), "");
+  EXPECT_EQ(upsert_error({"words", {}}), "");
+  EXPECT_EQ(upsert_error({"words", {1, 2}, {3}}),
             "point 0 (id 5): vector 'words': got 1 indices but 2 values");
-  EXPECT_EQ(store({"words", {1, 2}, {3, 3}}),
+  EXPECT_EQ(upsert_error({"words", {1, 2}, {3, 3}}),
             "point 0 (id 5): vector 'words': index 3 is given twice");
-  EXPECT_EQ(store({"parts", {1, 2, 3, 4}, {}, 2}), "");
-  EXPECT_EQ(store({"parts", {1, 2}}), "");
-  EXPECT_EQ(store({"parts", {}}), "point 0 (id 5): vector 'parts': multivector is empty");
-  EXPECT_EQ(store({"parts", {1, 2, 3}}), "point 0 (id 5): vector 'parts': dimension 1, expected 2");
-  EXPECT_EQ(store({"parts", {1, 2, 3, 4}, {}, 1}),
+  EXPECT_EQ(upsert_error({"parts", {1, 2, 3, 4}, {}, 2}), "");
+  EXPECT_EQ(upsert_error({"parts", {1, 2}}), "");
+  EXPECT_EQ(upsert_error({"parts", {}}), "point 0 (id 5): vector 'parts': multivector is empty");
+  EXPECT_EQ(upsert_error({"parts", {1, 2, 3}}),
+            "point 0 (id 5): vector 'parts': dimension 1, expected 2");
+  EXPECT_EQ(upsert_error({"parts", {1, 2, 3, 4}, {}, 1}),
             "point 0 (id 5): vector 'parts': dimension 4, expected 2");
 }
 
 TEST(ValidationTest, ChecksDepthOfSetPayloadPath) {
-  const CollectionConfig config = OneVector(Metric::kL2);
+  const CollectionConfig config = SingleVectorConfig(Metric::kL2);
   const auto set = [&](const std::string& path, const std::string& payload = "{}") {
     const SetPayload op{{PointId(uint64_t{1})}, payload, *PayloadPath::Parse(path)};
     return ValidateWrite(config, op, Limits{});
@@ -206,7 +211,7 @@ TEST(ValidationTest, ChecksDepthOfSetPayloadPath) {
 }
 
 TEST(ValidationTest, LimitsTotalBytesOfPayloadUpdate) {
-  const CollectionConfig config = OneVector(Metric::kL2);
+  const CollectionConfig config = SingleVectorConfig(Metric::kL2);
   Limits limits;
   limits.request_bytes_max = 1000;
   const std::string payload = R"({"a":")" + std::string(92, 'x') + R"("})";
@@ -227,19 +232,20 @@ TEST(ValidationTest, LimitsTotalBytesOfPayloadUpdate) {
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{ids, {"a"}}, limits).ok());
   limits.request_bytes_max = 10;
   EXPECT_TRUE(ValidateWrite(config, SetPayload{{ids[0]}, payload}, limits).ok());
-  // A request that is within the default limits on ids and payload size.
+  // The number of ids and the payload size are each within the default limits, but their product is
+  // not.
   const std::string large = R"({"a":")" + std::string(1'000'000, 'x') + R"("})";
   const std::vector<PointId> many(10'000);
   EXPECT_EQ(ReasonOf(ValidateWrite(config, OverwritePayload{many, large}, Limits{})),
             Reason::kLimitExceeded);
   const std::vector<std::string> keys(1'001, "a");
-  // The write budget bounds keys times points.
+  // The product of keys and points is limited by the write budget on the shard, not by validation.
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{many, keys}, Limits{}).ok());
   EXPECT_TRUE(ValidateWrite(config, DeletePayloadKeys{{ids[0]}, keys}, Limits{}).ok());
 }
 
 TEST(ValidationTest, ChecksSearches) {
-  const CollectionConfig config = OneVector(Metric::kCosine, 2);
+  const CollectionConfig config = SingleVectorConfig(Metric::kCosine, 2);
   const auto search = [&](const SearchQuery& query) {
     return MessageOf(ValidateSearch(config, query));
   };
@@ -267,7 +273,7 @@ TEST(ValidationTest, ChecksSearches) {
 }
 
 TEST(ValidationTest, ChecksSelectedVectorNames) {
-  const CollectionConfig config = OneVector(Metric::kL2);
+  const CollectionConfig config = SingleVectorConfig(Metric::kL2);
   EXPECT_TRUE(ValidateSelect(config, {.vectors = true, .vector_names = {""}}).ok());
   EXPECT_EQ(MessageOf(ValidateSelect(config, {.vectors = true, .vector_names = {"", "x"}})),
             "collection 'c' has no vector 'x', it has ''");

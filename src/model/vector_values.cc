@@ -19,12 +19,13 @@ float RoundValue(Datatype datatype, float value) {
 // Calls visit(vector config, values) for each dense vector and each row of a multivector.
 template <typename Vectors, typename Visit>
 void ForEachDenseRow(const CollectionConfig& config, Vectors& vectors, Visit visit) {
-  for (const VectorConfig& each : config.vectors) {
-    if (each.is_sparse()) continue;
+  for (const VectorConfig& vector_config : config.vectors) {
+    if (vector_config.is_sparse()) continue;
     for (auto& vector : vectors) {
-      if (vector.name != each.name) continue;
-      for (size_t at = 0; at + each.dimension <= vector.values.size(); at += each.dimension) {
-        visit(each, std::span(vector.values.data() + at, each.dimension));
+      if (vector.name != vector_config.name) continue;
+      for (size_t at = 0; at + vector_config.dimension <= vector.values.size();
+           at += vector_config.dimension) {
+        visit(vector_config, std::span(vector.values.data() + at, vector_config.dimension));
       }
     }
   }

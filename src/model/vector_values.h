@@ -7,7 +7,7 @@
 #include "model/data_ops.h"
 #include "model/point.h"
 
-// Conversions of vector components on their way into and out of a collection.
+// Rounding and normalization of vector components when points are written or returned.
 
 namespace vectron {
 
@@ -24,8 +24,9 @@ void RoundVectors(const CollectionConfig& config, WriteOp* op);
 // Returns whether the valid write `op` stores a zero vector, after rounding, under cosine.
 bool HasZeroCosineVector(const CollectionConfig& config, const WriteOp& op);
 
-// Scales the stored cosine vectors among `vectors` to unit length, within their datatype. Zero
-// vectors, uint8 vectors and vectors that already have unit length are left unchanged.
+// Scales the stored cosine vectors among `vectors` to unit length, and rounds them to their
+// datatype. Zero vectors, uint8 vectors and vectors that already have unit length are left
+// unchanged.
 void NormalizeCosineVectors(const CollectionConfig& config, std::vector<NamedVector>* vectors);
 
 // Returns the points whose vectors `op` stores, if any.

@@ -34,7 +34,7 @@ if(VECTRON_SANITIZE MATCHES thread AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   target_compile_options(vectron_net PRIVATE -Wno-tsan)
 endif()
 
-# Separate, so that only its users load libcurl.
+# A separate library, so that only binaries that use the HTTP client load libcurl.
 vectron_library(vectron_net_http
   COLD
   SOURCES http/http_client.cc

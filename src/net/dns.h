@@ -11,8 +11,8 @@ namespace vectron::net {
 
 bool IsIpAddress(const std::string& host);
 
-// Resolves `host` to IP addresses, best first. May block for many seconds. Returns UNAVAILABLE on
-// failure.
+// Resolves `host` to IP addresses, in order of preference. May block for many seconds. Returns
+// UNAVAILABLE on failure.
 StatusOr<std::vector<std::string>> LookUpHost(const std::string& host);
 
 }  // namespace vectron::net

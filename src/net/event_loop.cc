@@ -14,8 +14,8 @@
 namespace vectron::net {
 namespace {
 
-// Tasks post further tasks. This many batches of tasks run before the sockets are polled again,
-// which is enough to take a request from its arrival to its response.
+// Tasks can post further tasks, which form the next batch. At most this many batches run before the
+// sockets are polled again, which is enough to take a request from its arrival to its response.
 constexpr int kTaskBatchesPerTurn = 4;
 
 thread_local const EventLoop* this_loop = nullptr;
@@ -54,8 +54,8 @@ bool EventLoop::Post(Task task) {
 bool EventLoop::PostAfter(Duration delay, Task task) {
   return Post([this, when = SystemClock().Now() + delay, task = std::move(task)]() mutable {
     if (!timer_.has_value()) return;
-    delayed_.emplace(when, std::move(task));
-    timer_->Set(delayed_.begin()->first);
+    delayed_tasks_.emplace(when, std::move(task));
+    timer_->Set(delayed_tasks_.begin()->first);
   });
 }
 
@@ -72,10 +72,10 @@ void EventLoop::RunAndWait(absl::FunctionRef<void()> task) {
   const bool is_posted = Post([&] {
     MutexLock lock(mutex_);
     is_done = true;
-    changed_.NotifyAll();
+    state_changed_.NotifyAll();
   });
   MutexLock lock(mutex_);
-  while (is_posted && !is_done) changed_.Wait(mutex_);
+  while (is_posted && !is_done) state_changed_.Wait(mutex_);
 }
 
 void EventLoop::ForEachConnection(absl::FunctionRef<void(Connection&)> visit) {
@@ -87,7 +87,7 @@ void EventLoop::ForEachConnection(absl::FunctionRef<void(Connection&)> visit) {
 void EventLoop::WaitForConnections(TimePoint deadline) {
   MutexLock lock(mutex_);
   while (!connections_.empty() && SystemClock().Now() < deadline) {
-    changed_.WaitFor(mutex_, deadline - SystemClock().Now());
+    state_changed_.WaitFor(mutex_, deadline - SystemClock().Now());
   }
 }
 
@@ -104,7 +104,7 @@ void EventLoop::Add(std::shared_ptr<Connection> connection) {
 void EventLoop::Remove(const std::shared_ptr<Connection>& connection) {
   MutexLock lock(mutex_);
   connections_.erase(connection);
-  if (connections_.empty()) changed_.NotifyAll();
+  if (connections_.empty()) state_changed_.NotifyAll();
 }
 
 std::vector<std::shared_ptr<Connection>> EventLoop::Connections() {
@@ -115,21 +115,21 @@ std::vector<std::shared_ptr<Connection>> EventLoop::Connections() {
 void EventLoop::Run() {
   this_loop = this;
   const auto work = boost::asio::make_work_guard(*io_);
-  while (!io_->stopped()) RunGuarded([this] { io_->run(); });
+  while (!io_->stopped()) RunCatchingExceptions([this] { io_->run(); });
   timer_.reset();
-  delayed_.clear();
+  delayed_tasks_.clear();
   // Callbacks that run during shutdown may post more tasks and open more connections.
   for (;;) {
     io_->restart();
     for (const auto& connection : Connections()) connection->Close();
-    RunGuarded([this] { io_->poll(); });
+    RunCatchingExceptions([this] { io_->poll(); });
     MutexLock lock(mutex_);
     is_stopped_ = !is_scheduled_ && connections_.empty();
     if (is_stopped_) return;
   }
 }
 
-void EventLoop::RunGuarded(absl::FunctionRef<void()> work) const {
+void EventLoop::RunCatchingExceptions(absl::FunctionRef<void()> work) const {
   if (!options_.catches_exceptions) return work();
   try {
     work();
@@ -145,20 +145,21 @@ void EventLoop::RunTasks() {
       is_scheduled_ = !tasks_.empty();
       if (!is_scheduled_) return;
       if (batch == kTaskBatchesPerTurn) break;
-      std::swap(running_, tasks_);
+      std::swap(running_tasks_, tasks_);
     }
-    for (Task& task : running_) RunGuarded([&] { std::exchange(task, nullptr)(); });
-    running_.clear();
+    for (Task& task : running_tasks_)
+      RunCatchingExceptions([&] { std::exchange(task, nullptr)(); });
+    running_tasks_.clear();
   }
   boost::asio::post(*io_, [this] { RunTasks(); });
 }
 
 void EventLoop::RunDelayed() {
   const TimePoint now = SystemClock().Now();
-  while (!delayed_.empty() && delayed_.begin()->first <= now) {
-    Post(std::move(delayed_.extract(delayed_.begin()).mapped()));
+  while (!delayed_tasks_.empty() && delayed_tasks_.begin()->first <= now) {
+    Post(std::move(delayed_tasks_.extract(delayed_tasks_.begin()).mapped()));
   }
-  if (!delayed_.empty()) timer_->Set(delayed_.begin()->first);
+  if (!delayed_tasks_.empty()) timer_->Set(delayed_tasks_.begin()->first);
 }
 
 }  // namespace vectron::net

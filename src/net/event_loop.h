@@ -22,7 +22,8 @@ class io_context;
 
 namespace vectron::net {
 
-// A connection of any protocol. Its loop owns it while it is open. Loop thread only.
+// Base class for connections of any protocol. An EventLoop owns the connection while it is open.
+// Use it only on that loop's thread.
 class Connection : public std::enable_shared_from_this<Connection> {
  public:
   virtual ~Connection() = default;
@@ -89,7 +90,7 @@ class EventLoop {
   explicit EventLoop(const Options& options);
 
   void Run();
-  void RunGuarded(absl::FunctionRef<void()> work) const;
+  void RunCatchingExceptions(absl::FunctionRef<void()> work) const;
   void RunTasks();
   void RunDelayed();
   std::vector<std::shared_ptr<Connection>> Connections();
@@ -98,16 +99,16 @@ class EventLoop {
   const std::unique_ptr<boost::asio::io_context> io_;
 
   Mutex mutex_;
-  CondVar changed_;
+  CondVar state_changed_;
   std::vector<Task> tasks_ ABSL_GUARDED_BY(mutex_);
   bool is_scheduled_ ABSL_GUARDED_BY(mutex_) = false;  // RunTasks is queued or running.
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
   absl::flat_hash_set<std::shared_ptr<Connection>> connections_ ABSL_GUARDED_BY(mutex_);
 
   // Accessed only by the loop thread.
-  std::vector<Task> running_;
-  std::multimap<TimePoint, Task> delayed_;
-  std::optional<Timer> timer_;  // For `delayed_`. Empty once the loop is stopping.
+  std::vector<Task> running_tasks_;
+  std::multimap<TimePoint, Task> delayed_tasks_;
+  std::optional<Timer> timer_;  // For `delayed_tasks_`. Empty once the loop is stopping.
 
   Thread thread_;  // Declared last because it uses the other members.
 };

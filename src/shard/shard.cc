@@ -414,7 +414,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
     if (is_id_set_change && !results.empty()) break;
     const uint64_t range_version = command.header.range_version;
     Status routed = range_version == 0 ? OkStatus() : CheckRouteIn(state, range_version);
-    if (!stage->state().fence.Admits(command.header.catalog)) routed = Fenced();
+    if (!stage->state().fence.Admits(command.header.catalog)) routed = FencedError();
     if (!routed.ok()) {
       // Do not record this in the session: the rerouted write will reuse the sequence number.
       results.emplace_back(std::move(routed));

@@ -434,7 +434,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   StatusOr<HostedShardPtr> found = FindShard(request.route);
   if (!found.ok()) return reject(found.status());
   const HostedShardPtr hosted = *std::move(found);
-  if (!hosted->info.fence.Admits(request.route.catalog)) return reject(Fenced());
+  if (!hosted->info.fence.Admits(request.route.catalog)) return reject(FencedError());
   Status status = CheckReadActive(request.read, begin);
   if (status.ok()) status = CheckCaughtUp(*hosted);
   if (!status.ok()) return reject(std::move(status));
@@ -444,7 +444,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
     return TryRead<Response>(r.read, is_small, [&]() -> StatusOr<Response> {
       // Check again now that all range and fence changes up to the read index are applied.
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
-      if (!at.shard->fence().Admits(r.route.catalog)) return Fenced();
+      if (!at.shard->fence().Admits(r.route.catalog)) return FencedError();
       // Validation is deferred to here because it is too slow for a network thread.
       VECTRON_RETURN_IF_ERROR(RetryIfVectorsDiffer(validate(at, r), at));
       StatusOr<Response> response = execute(at, r, index);

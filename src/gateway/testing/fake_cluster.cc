@@ -636,7 +636,7 @@ FakeCluster::Shard* FakeCluster::Find(NodeId node, const cluster::ShardRoute& ro
     return nullptr;
   }
   if (!it->second.info.fence.Admits(route.catalog)) {
-    *status = Fenced();
+    *status = FencedError();
     return nullptr;
   }
   return &it->second;

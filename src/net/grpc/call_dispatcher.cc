@@ -10,9 +10,9 @@ namespace vectron::net {
 namespace {
 
 constexpr int kCallEventsPerTurn = 256;
-// Decoding runs at about 1 GB/s, so a larger message would delay other calls by tens of
-// microseconds.
-constexpr size_t kLargeBytes = 64 << 10;
+// Larger messages are decoded on the thread pool. Decoding runs at about 1 GB/s, so on the loop
+// thread they would delay other calls by tens of microseconds or more.
+constexpr size_t kInlineDecodeBytesMax = 64 << 10;
 
 class UnknownMethod final : public CallHandler {
  public:
@@ -74,7 +74,8 @@ void CallDispatcher::Serve(ServerCall* call) {
 void CallDispatcher::DeliverMessages() {
   for (size_t i = 0; i < messages_.size(); ++i) {
     const Message message = messages_[i];
-    if (message.ok && (message.call->ReadBytes() > kLargeBytes || message.call->ReadCompressed()) &&
+    if (message.ok &&
+        (message.call->ReadBytes() > kInlineDecodeBytesMax || message.call->ReadCompressed()) &&
         decode_pool_.TrySubmit(
             [call = message.call] { call->DeliverRead(true, /*may_run_inline=*/false); })) {
       continue;
@@ -82,7 +83,8 @@ void CallDispatcher::DeliverMessages() {
     if (i + 1 < messages_.size()) {
       message.call->DeliverRead(message.ok, /*may_run_inline=*/false);
     } else {
-      // The last handler may do its work inline, so it runs after the flushes that are scheduled.
+      // The last handler may do its work inline, so post it to run after the socket flushes that
+      // are already scheduled.
       loop_.Post([message] { message.call->DeliverRead(message.ok, /*may_run_inline=*/true); });
     }
   }

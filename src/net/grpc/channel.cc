@@ -37,9 +37,10 @@ void SetUpGrpc() {
 }
 
 // Adds the `api-key` metadata to every call. gRPC's call credentials would not work without TLS.
-class ApiKeyInterceptors final : public grpc::experimental::ClientInterceptorFactoryInterface {
+class ApiKeyInterceptorFactory final
+    : public grpc::experimental::ClientInterceptorFactoryInterface {
  public:
-  explicit ApiKeyInterceptors(std::string key) : key_(std::move(key)) {}
+  explicit ApiKeyInterceptorFactory(std::string key) : key_(std::move(key)) {}
 
   grpc::experimental::Interceptor* CreateClientInterceptor(
       grpc::experimental::ClientRpcInfo*) override {
@@ -94,13 +95,13 @@ std::shared_ptr<grpc::Channel> MakeChannel(const std::string& address,
   }
   std::vector<std::unique_ptr<grpc::experimental::ClientInterceptorFactoryInterface>> interceptors;
   if (!options.api_key.empty()) {
-    interceptors.push_back(std::make_unique<ApiKeyInterceptors>(options.api_key));
+    interceptors.push_back(std::make_unique<ApiKeyInterceptorFactory>(options.api_key));
   }
   return grpc::experimental::CreateCustomChannelWithInterceptors(address, credentials, arguments,
                                                                  std::move(interceptors));
 }
 
-// gRPC deadlines use wall time, so convert by way of the remaining time.
+// gRPC deadlines use wall time, so add the remaining time to the current wall time.
 void SetDeadline(Deadline deadline, const Clock& clock, grpc::ClientContext* context) {
   if (deadline == kNoDeadline) return;
   const system_clock::time_point now{milliseconds(clock.WallTimeMs())};

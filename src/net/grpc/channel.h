@@ -17,9 +17,10 @@ struct ChannelOptions {
   std::chrono::milliseconds reconnect_backoff_max{1'000};
   // Use a dedicated connection instead of the one shared by all channels to the address.
   bool own_connection = false;
-  // The PEM certificates that may sign the server's. If empty, the channel uses plaintext.
+  // Root CA certificates, in PEM, for verifying the server's certificate. If empty, the channel
+  // uses plaintext.
   std::string trusted_roots = {};
-  // The name that the server's certificate must have. If empty, the host of the address.
+  // The name that the server's certificate must have. Defaults to the host in the address.
   std::string tls_server_name = {};
   std::string api_key = {};  // If not empty, sent with every call. Must be printable ASCII.
 };

@@ -20,7 +20,8 @@ class ClientConnection;
 struct CallEnd {
   // The server's status, or a transport error.
   grpc::Status status;
-  // False if the server definitely did not process the call, because it never had the full request.
+  // False if the server definitely did not process the call, because it never received the full
+  // request.
   bool maybe_processed = true;
 };
 
@@ -54,9 +55,9 @@ class ClientCall {
     kNothing,      // Nothing to send until Resume is called.
     kMessage,      // A message. More may follow.
     kLastMessage,  // The final request message.
-    kEnd,          // No message. The previous one was the last.
+    kEnd,          // No message: the previous message was the last one.
   };
-  // Returns the next request message, after the previous one has been sent. Called on
+  // Stores the next request message in `*message`, once the previous one has been sent. Called on
   // the loop thread in the middle of a write, so it must not call back into the client.
   virtual Next TakeNext(std::string* message) = 0;
 

@@ -33,8 +33,8 @@ Status ChannelClosed(const std::string& address) {
 
 StatusOr<std::shared_ptr<ClientChannel>> ClientChannel::Make(const ClientChannelOptions& options,
                                                              ClientLoop* loop) {
-  VECTRON_ASSIGN_OR_RETURN(HostPort where, ParseHostPort(options.connection.address));
-  return std::shared_ptr<ClientChannel>(new ClientChannel(options, std::move(where), loop));
+  VECTRON_ASSIGN_OR_RETURN(HostPort host_port, ParseHostPort(options.connection.address));
+  return std::shared_ptr<ClientChannel>(new ClientChannel(options, std::move(host_port), loop));
 }
 
 ClientChannel::ClientChannel(const ClientChannelOptions& options, HostPort where, ClientLoop* loop)
@@ -60,10 +60,10 @@ void ClientChannel::StartOnLoop(std::shared_ptr<ClientCall> call) {
 Status ClientChannel::ConnectForCall() {
   const TimePoint now = SystemClock().Now();
   MutexLock lock(mutex_);
-  const bool has_failed = !failure_.ok() && now - failed_at_ < options_.fail_fast_duration;
-  const bool is_due = !has_failed || now - failed_at_ >= options_.retry_delay;
-  if (is_due && !std::exchange(is_connecting_, true)) PostConnect();
-  if (has_failed) return failure_;
+  const bool failed_recently = !failure_.ok() && now - failed_at_ < options_.fail_fast_duration;
+  const bool is_retry_due = !failed_recently || now - failed_at_ >= options_.retry_delay;
+  if (is_retry_due && !std::exchange(is_connecting_, true)) PostConnect();
+  if (failed_recently) return failure_;
   if (waiting_.size() < options_.waiting_calls_max) return OkStatus();
   return MakeError(
       Reason::kUnavailable,
@@ -74,8 +74,8 @@ bool ClientChannel::CheckHealth() {
   {
     MutexLock lock(mutex_);
     if (failure_.ok()) return true;
-    const bool is_due = SystemClock().Now() - failed_at_ >= options_.retry_delay;
-    if (is_closed_ || !is_due || std::exchange(is_connecting_, true)) return false;
+    const bool is_retry_due = SystemClock().Now() - failed_at_ >= options_.retry_delay;
+    if (is_closed_ || !is_retry_due || std::exchange(is_connecting_, true)) return false;
   }
   PostConnect();
   return false;
@@ -113,7 +113,8 @@ void ClientChannel::Advance() {
   if (!attempt_->pending.empty()) return;
   std::vector<std::string>& errors = attempt_->errors;
   // Slow DNS must not delay failover from a server that is down, so only a host without any known
-  // address waits for its lookup. The next attempt uses the result.
+  // address waits for its lookup. Otherwise the lookup's result is used by the next connection
+  // attempt.
   if (errors.empty() && candidates.is_lookup_pending && now < attempt_->lookup_deadline) return;
   if (!candidates.lookup_status.ok()) errors.emplace_back(candidates.lookup_status.message());
   if (errors.empty()) errors.emplace_back("DNS lookup timed out");
@@ -141,7 +142,8 @@ void ClientChannel::EndAttempt() {
   attempt_.reset();
 }
 
-// The loop may be in the middle of handling this connection's events.
+// Closes in a separate task, because the loop may be in the middle of handling this connection's
+// events.
 void ClientChannel::CloseLater(const ConnectionPtr& connection) {
   loop_.Post([connection] { connection->Close(); });
 }
