@@ -429,16 +429,16 @@ TEST_F(ReplicaChangeTest, MovePassesThroughJoiningLeavingAndTombstone) {
 TEST_F(ReplicaChangeTest, MoveCanBeRolledBack) {
   const std::vector<ShardReplica> before = replicas();
   EXPECT_EQ(Change(1, {NodeId(4)}, {before[2].replica}), 1u);
-  UpdateReplicas back;
-  back.changes = {{GroupOf(shard().id), 2, {}, {replicas()[3].replica}, {before[2].replica}}};
-  EXPECT_EQ(ApplyOk({1, back}, &catalog_).id, 1u);
+  UpdateReplicas rollback;
+  rollback.changes = {{GroupOf(shard().id), 2, {}, {replicas()[3].replica}, {before[2].replica}}};
+  EXPECT_EQ(ApplyOk({1, rollback}, &catalog_).id, 1u);
   EXPECT_EQ(replicas()[2], before[2]);
   CompleteChange(3);
   EXPECT_EQ(replicas(), before);
   // There is no leaving replica left to reinstate.
-  back.changes[0].conf_version = 3;
-  back.changes[0].remove.clear();
-  EXPECT_EQ(ApplyOk({1, back}, &catalog_).id, 0u);
+  rollback.changes[0].conf_version = 3;
+  rollback.changes[0].remove.clear();
+  EXPECT_EQ(ApplyOk({1, rollback}, &catalog_).id, 0u);
 }
 
 TEST_F(ReplicaChangeTest, InvalidChangesAreIgnored) {

@@ -118,8 +118,8 @@ void ClusterView::AddShard(const cluster::CollectionInfo& collection,
     replica.previous_report = liveness.PreviousReportOf(shard.id, info);
     const bool failed = replica.report != nullptr && !replica.report->failure.empty();
     replica.live = node.alive && !failed;
-    replica.lost =
-        node.dead || (failed && liveness.FailedFor(shard.id, info, now) >= options.failed_after);
+    replica.lost = node.dead || (failed && liveness.FailureDuration(shard.id, info, now) >=
+                                               options.failed_after);
     if (!replica.is_leaving()) ++node.replica_count;
     if (info.state == cluster::ReplicaState::kJoining) ++node.joining_count;
     const bool is_leader = replica.live && replica.report != nullptr && replica.report->is_leader;

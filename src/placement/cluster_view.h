@@ -106,7 +106,9 @@ class ClusterView {
   const Group* Find(GroupId group) const;
   // The number of labels that the nodes at indexes `a` and `b` in nodes() have in common. Each such
   // label is a shared failure domain.
-  size_t SharedLabels(size_t a, size_t b) const { return shared_labels_[a * nodes_.size() + b]; }
+  size_t SharedLabelCount(size_t a, size_t b) const {
+    return shared_labels_[a * nodes_.size() + b];
+  }
 
  private:
   size_t IndexOf(NodeId node) const;

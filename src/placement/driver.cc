@@ -20,29 +20,31 @@ namespace {
 constexpr std::chrono::seconds kInitTimeout{5};
 constexpr std::chrono::milliseconds kReadyRetryDelay{50};
 
-constexpr std::chrono::milliseconds kStartPeriod{10};  // until the cluster is initialized
+constexpr std::chrono::milliseconds kStartupMaintenancePeriod{
+    10};  // until the cluster is initialized
 constexpr std::chrono::milliseconds kMaintenancePeriod{250};
-constexpr std::chrono::milliseconds kBusyPeriod{50};  // during a membership change
+constexpr std::chrono::milliseconds kBusyMaintenancePeriod{50};  // during a membership change
 // The wakeup delay batches changes that arrive together. The scheduler also runs periodically,
-// because liveness changes with time alone.
+// because a node can time out without any event to wake the scheduler.
 constexpr std::chrono::milliseconds kWakeupDelay{10};
 constexpr std::chrono::milliseconds kSchedulePeriod{1000};
 constexpr std::chrono::seconds kUpdateTimeout{5};
 // A longer gap between two leadership checks means that the process was suspended.
 constexpr std::chrono::seconds kPauseMin{2};
-// Bounds how long a placement membership change waits for replicas to catch up. They may be dead,
-// and the catalog may specify others by then.
-constexpr std::chrono::seconds kStepTimeout{3};
-constexpr std::chrono::milliseconds kStepDelay{200};  // after a failed step
-// A member without a leader for this long fails its map watchers. Longer than an election takes.
-constexpr std::chrono::seconds kLeaderlessMax{2};
+// Bounds how long a placement membership change waits for replicas to catch up. The new replicas
+// may be dead, and the catalog may since have replaced them.
+constexpr std::chrono::seconds kMembershipChangeTimeout{3};
+constexpr std::chrono::milliseconds kMembershipRetryDelay{200};  // backoff after a failed change
+// A member without a leader for this long fails its map watchers. The value is longer than an
+// election takes.
+constexpr std::chrono::seconds kLeaderlessTimeout{2};
 
 constexpr std::chrono::milliseconds kRetryDelay{20};
 // A new leader receives a heartbeat from every live node within this time.
 constexpr std::chrono::seconds kNewLeaderGracePeriod{3};
-constexpr std::chrono::minutes kTransferTimeMax{1};
+constexpr std::chrono::minutes kLeaderTransferTimeout{1};
 // How long a metadata change waits for the fence of a shard that has a leader.
-constexpr std::chrono::seconds kFenceTimeMax{10};
+constexpr std::chrono::seconds kFenceWaitMax{10};
 // How long a new node may take to respond at its advertised address.
 constexpr std::chrono::seconds kVerifyAddressTimeout{2};
 
@@ -70,8 +72,8 @@ Status ValidateRegistration(const cluster::RegisterRequest& request) {
   return ValidateLabels(request.labels);
 }
 
-// The default for a collection created without a factor. Draining workers count, because a drain is
-// usually temporary and the factor is permanent.
+// The replication factor of a collection that does not specify one. Draining workers count, because
+// a drain is usually temporary and the factor is permanent.
 uint32_t DefaultReplicationFactor(const Catalog& catalog) {
   const auto workers =
       std::count_if(catalog.nodes.begin(), catalog.nodes.end(), [](const auto& node) {
@@ -130,7 +132,8 @@ Status Driver::Start() {
     if (self == nullptr) return;
     // Maps replayed at startup are older than those that watchers have already seen.
     if (self->ready_) self->watchers_->Publish(map);
-    // Deferred because a pending change may call into the host, which must not happen inside Apply.
+    // Run on the timer thread, because completing a pending change may call into the host, which
+    // must not happen inside Apply.
     self->timers_.RunAfter(Duration::zero(), [self] { self->CompletePending(); });
     self->WakeScheduler();
   };
@@ -230,14 +233,16 @@ void Driver::RunMaintenance() {
     bool is_due = false;
     {
       MutexLock lock(mutex_);
-      is_due = Now() >= next_schedule_;
+      is_due = Now() >= next_scheduler_run_;
     }
     if (is_due) RunSchedulerIfCaughtUp();
     AbortAbandonedChanges();
   }
   CompletePending();
   UpdateMetrics(is_leader);
-  ScheduleMaintenance(!ready_ ? kStartPeriod : is_settled ? kMaintenancePeriod : kBusyPeriod);
+  ScheduleMaintenance(!ready_      ? kStartupMaintenancePeriod
+                      : is_settled ? kMaintenancePeriod
+                                   : kBusyMaintenancePeriod);
 }
 
 void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
@@ -251,7 +256,7 @@ void Driver::CheckWatchers(const StatusOr<consensus::GroupStatus>& group) {
         MakeError(Reason::kUnavailable, "the disk of this placement member is full or stalled"));
   }
   if (group->leader.has_value() && ready_) leader_last_seen_ = Now();
-  const bool is_leaderless = Now() - leader_last_seen_ > kLeaderlessMax;
+  const bool is_leaderless = Now() - leader_last_seen_ > kLeaderlessTimeout;
   watchers_->SetError(is_leaderless
                           ? MakeError(Reason::kUnavailable,
                                       "this placement member has no leader or has not caught up")
@@ -270,7 +275,8 @@ Status Driver::CheckLeader() {
     if (!group->leader.has_value()) return NotLeader(kPlacementGroup, std::nullopt);
     return NotLeader(kPlacementGroup, group->leader->node);
   }
-  // Maintenance calls this continuously, so a long gap means that the process was suspended.
+  // RunMaintenance calls this method several times per second, so a long gap means that the process
+  // was suspended.
   const Duration gap = Now() - std::exchange(last_leader_check_, Now());
   if (gap > kPauseMin) liveness_.OnPause(gap);
   if (!leadership_.has_value() || leadership_->term != group->term) {
@@ -279,7 +285,7 @@ Status Driver::CheckLeader() {
     lags_ = {};
     pins_ = {};
     transfers_.clear();
-    next_schedule_ = Now();
+    next_scheduler_run_ = Now();
   }
   return OkStatus();
 }
@@ -311,7 +317,7 @@ void Driver::CatchUp(Term term) {
   client_->Read(Now() + kUpdateTimeout, [self = shared_from_this(),
                                          term](const StatusOr<CatalogPtr>& catalog) {
     self->catching_up_ = false;
-    if (!catalog.ok()) return;  // maintenance retries
+    if (!catalog.ok()) return;  // RunMaintenance will retry
     {
       MutexLock lock(self->mutex_);
       const bool is_same_term = self->leadership_.has_value() && self->leadership_->term == term;
@@ -330,35 +336,35 @@ bool Driver::ReconcileMembers(const consensus::GroupStatus& group) {
   }
   const bool has_desired_members = HasMembers(group, desired);
   bool has_changed = false;
-  bool is_step_due = false;
+  bool is_change_due = false;
   {
     MutexLock lock(mutex_);
     if (!leadership_.has_value() || leadership_->term != group.term) return false;
     if (!leadership_->has_caught_up) return false;
     const uint64_t reached = has_desired_members ? catalog->placement.conf_version : 0;
     has_changed = std::exchange(leadership_->conf_version, reached) != reached;
-    is_step_due = Now() >= leadership_->next_step;
+    is_change_due = Now() >= leadership_->next_change_time;
   }
   if (has_changed) WakeScheduler();
   if (has_desired_members) return true;
   auto next = NextMembers(group, desired);
-  if (next.has_value() && is_step_due)
+  if (next.has_value() && is_change_due)
     ProposeMembershipChange({*std::move(next), group.members_index});
   return false;
 }
 
 void Driver::ProposeMembershipChange(consensus::MembershipChange change) {
   if (changing_members_.exchange(true)) return;
-  environment_.host->ChangeMembers(kPlacementGroup, std::move(change), Now() + kStepTimeout,
-                                   [self = shared_from_this()](const StatusOr<LogIndex>& index) {
-                                     self->changing_members_ = false;
-                                     if (index.ok()) return;
-                                     VECTRON_LOG_DEBUG("placement: membership change failed: {}",
-                                                       index.status().ToString());
-                                     MutexLock lock(self->mutex_);
-                                     if (self->leadership_.has_value())
-                                       self->leadership_->next_step = self->Now() + kStepDelay;
-                                   });
+  environment_.host->ChangeMembers(
+      kPlacementGroup, std::move(change), Now() + kMembershipChangeTimeout,
+      [self = shared_from_this()](const StatusOr<LogIndex>& index) {
+        self->changing_members_ = false;
+        if (index.ok()) return;
+        VECTRON_LOG_DEBUG("placement: membership change failed: {}", index.status().ToString());
+        MutexLock lock(self->mutex_);
+        if (self->leadership_.has_value())
+          self->leadership_->next_change_time = self->Now() + kMembershipRetryDelay;
+      });
 }
 
 ClusterView Driver::MakeView(const Catalog& catalog) const {
@@ -382,7 +388,7 @@ void Driver::RunScheduler() {
   std::optional<ReplicaId> next_leader;
   {
     MutexLock lock(mutex_);
-    next_schedule_ = Now() + kSchedulePeriod;
+    next_scheduler_run_ = Now() + kSchedulePeriod;
     const ClusterView view = MakeView(*catalog);
     Plan plan = MakePlan(view, scheduler_options_, pins_.Active(Now()));
     transfers_.clear();
@@ -409,8 +415,8 @@ void Driver::OnReplicasUpdated(uint64_t known_version, const StatusOr<CommandRes
     VECTRON_LOG_DEBUG("placement: replica update failed: {}", result.status().ToString());
   }
   // An update that changed the map may unblock further changes.
-  const bool has_updates = result.ok() && result->map_version > known_version;
-  if (rerun_scheduler_ || has_updates) WakeScheduler();
+  const bool map_changed = result.ok() && result->map_version > known_version;
+  if (rerun_scheduler_ || map_changed) WakeScheduler();
 }
 
 void Driver::CompletePending() {
@@ -418,7 +424,7 @@ void Driver::CompletePending() {
   {
     MutexLock lock(mutex_);
     if (pending_.size() == 0) return;
-    // Read under the lock, so that the catalog is as new as every waiting change.
+    // Read the catalog under the lock, so that it includes the commit of every waiting change.
     completions = pending_.Collect(*machine_->Current(), liveness_, Now());
     if (!leadership_.has_value()) {
       // Heartbeats now go to the new leader, so redirect the callers there.
@@ -566,7 +572,7 @@ void Driver::CommitFenced(decltype(Command::body) body, const Catalog& catalog, 
                           Deadline deadline, Callback<CommandResult> done) {
   // Leave time to commit, or to report the failure.
   const Deadline latest = Now() + (deadline - Now()) / 4 * 3;
-  const Duration wait_max = mode == FenceMode::kForce ? options_.fence_timeout : kFenceTimeMax;
+  const Duration wait_max = mode == FenceMode::kForce ? options_.fence_timeout : kFenceWaitMax;
   auto await_fences = [self = shared_from_this(), mode, latest, wait_max](
                           FenceScopes scopes, Callback<FenceVersions> enforced) {
     const Deadline until = std::min<Deadline>(latest, self->Now() + wait_max);
@@ -636,17 +642,17 @@ void Driver::ExecuteAdminCommand(const std::shared_ptr<ChangeCall>& call, const 
   }
   if (!admin_plan->command.has_value())
     return OnAdminCommandApplied(call, admin_plan->pin, catalog.map_version);
-  const bool must_change =
+  const bool is_noop_a_conflict =
       std::holds_alternative<UpdateReplicas>(*admin_plan->command) ||
       std::holds_alternative<vectron::placement::DropCollection>(*admin_plan->command);
   const bool is_forced = std::holds_alternative<cluster::ForceDropCollection>(call->change) ||
                          std::holds_alternative<cluster::ForceChangeAliases>(call->change);
   const FenceMode mode = is_forced ? FenceMode::kForce : FenceMode::kAbort;
   CommitFenced(*std::move(admin_plan->command), catalog, mode, call->deadline,
-               [self = shared_from_this(), call, must_change,
+               [self = shared_from_this(), call, is_noop_a_conflict,
                 pin = admin_plan->pin](const StatusOr<CommandResult>& result) {
                  const bool is_stale = ReasonOf(result.status()) == Reason::kStaleEpoch ||
-                                       (result.ok() && must_change && result->id == 0);
+                                       (result.ok() && is_noop_a_conflict && result->id == 0);
                  if (is_stale) {
                    return self->RetryAdminCommand(
                        call, MakeError(Reason::kUnavailable,
@@ -666,7 +672,7 @@ void Driver::RetryAdminCommand(const std::shared_ptr<ChangeCall>& call, const St
 void Driver::OnAdminCommandApplied(const std::shared_ptr<ChangeCall>& call, std::optional<Pin> pin,
                                    uint64_t map_version) {
   const bool is_transfer = pin.has_value() && pin->leader != NodeId();
-  const Deadline until = std::min(call->deadline, Now() + kTransferTimeMax);
+  const Deadline until = std::min(call->deadline, Now() + kLeaderTransferTimeout);
   if (pin.has_value()) {
     MutexLock lock(mutex_);
     pins_.Add(*pin, until, Now());

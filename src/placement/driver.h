@@ -69,8 +69,8 @@ class Driver : public std::enable_shared_from_this<Driver> {
     TimePoint since;
     // Whether the local catalog includes everything that earlier leaders committed.
     bool has_caught_up = false;
-    uint64_t conf_version = 0;  // the membership that the group has reached
-    TimePoint next_step;        // earliest time for the next membership change
+    uint64_t conf_version = 0;   // version of the membership that the group has reached
+    TimePoint next_change_time;  // earliest time for the next membership change
   };
 
   TimePoint Now() const { return environment_.clock->Now(); }
@@ -80,7 +80,8 @@ class Driver : public std::enable_shared_from_this<Driver> {
 
   // Startup.
   void InitializeCluster();
-  // Reads the catalog until that succeeds. Maps are published only from then on.
+  // Retries a linearizable read of the catalog until it succeeds. Maps are published only from then
+  // on.
   void AwaitReady();
   void OnReady();
 
@@ -96,6 +97,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   // Schedules a scheduler run shortly, in response to a change.
   void WakeScheduler();
   void RunSchedulerIfCaughtUp();
+  // Performs a linearizable read, so that the local catalog includes all earlier commits.
   void CatchUp(Term term);
   // Takes one step toward the placement group membership that the catalog specifies. Returns true
   // once it is reached.
@@ -103,6 +105,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   void ProposeMembershipChange(consensus::MembershipChange change);
   void RunScheduler();
   void OnReplicasUpdated(uint64_t known_version, const StatusOr<CommandResult>& result);
+  // Responds to the calls in `pending_` that have completed or timed out.
   void CompletePending();
   // Clears the `pending_change_scope` values left by failed changes and earlier leaders.
   void AbortAbandonedChanges();
@@ -129,7 +132,8 @@ class Driver : public std::enable_shared_from_this<Driver> {
   // assigned replicas that can never receive their data.
   void VerifyAddress(const std::shared_ptr<RegisterCall>& call);
   void CommitRegistration(const std::shared_ptr<RegisterCall>& call, const Catalog& catalog);
-  // Sets up `command` to take its address from `holder`. Fails if that node is alive.
+  // Updates `command` so that the registering node takes over the address of `holder`. Fails if
+  // `holder` is alive.
   Status TakeOverAddress(const cluster::NodeInfo& holder, const Catalog& catalog,
                          RegisterNode* command);
 
@@ -161,7 +165,7 @@ class Driver : public std::enable_shared_from_this<Driver> {
   PinTable pins_ ABSL_GUARDED_BY(mutex_);
   // Leadership transfers to send in the next heartbeat responses.
   std::map<NodeId, std::vector<cluster::LeaderTransfer>> transfers_ ABSL_GUARDED_BY(mutex_);
-  TimePoint next_schedule_ ABSL_GUARDED_BY(mutex_);
+  TimePoint next_scheduler_run_ ABSL_GUARDED_BY(mutex_);
   TimePoint last_leader_check_ ABSL_GUARDED_BY(mutex_);  // when CheckLeader last ran
 
   TimePoint leader_last_seen_;  // accessed only by RunMaintenance

@@ -8,7 +8,7 @@ namespace vectron::placement {
 namespace {
 
 // Returns the collection whose settings or payload indexes `command` sets, or an empty string.
-std::string ReconfiguredBy(const Command& command) {
+std::string ReconfiguredCollection(const Command& command) {
   if (const auto* index = std::get_if<SetPayloadIndex>(&command.body)) return index->collection;
   const auto* settings = std::get_if<ChangeSettings>(&command.body);
   return settings != nullptr ? settings->from.config.name : std::string();
@@ -28,9 +28,9 @@ void FencedChange::Start(const Catalog& catalog) {
   const Status dry_run = ApplyCommand(command_, &changed).status();
   if (!dry_run.ok()) return respond_(dry_run);
   FenceScopes scopes = RequiredFences(catalog, changed);
-  // A command without effect may be the retry of one whose second fence is not enforced yet.
+  // A no-op command may be a retry of a committed command whose second fence is not enforced yet.
   const bool may_invalidate = !scopes.empty() || changed.map_version == catalog.map_version;
-  reconfigured_ = may_invalidate ? ReconfiguredBy(command_) : std::string();
+  reconfigured_collection_ = may_invalidate ? ReconfiguredCollection(command_) : std::string();
   if (scopes.empty()) return Commit(FenceVersions());
   if (RaisedFences(scopes, catalog).ok()) return AwaitFences(std::move(scopes));
   environment_.client->Propose(
@@ -64,9 +64,9 @@ void FencedChange::Commit(FenceVersions fences) {
 }
 
 void FencedChange::OnCommitted(const CommandResult& result) {
-  if (reconfigured_.empty()) return respond_(result);
+  if (reconfigured_collection_.empty()) return respond_(result);
   environment_.await_fences(
-      {{reconfigured_, FenceScope::kNone}},
+      {{reconfigured_collection_, FenceScope::kNone}},
       [self = shared_from_this(), result](const StatusOr<FenceVersions>& fences) {
         const bool was_dropped = ReasonOf(fences.status()) == Reason::kStaleEpoch;
         if (fences.ok() || was_dropped) return self->respond_(result);

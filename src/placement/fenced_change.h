@@ -11,9 +11,10 @@
 namespace vectron::placement {
 
 // Commits one catalog command linearizably (docs/adr/0048): raises the fences that it needs, waits
-// until the shards enforce them, and then proposes it. A change of settings then waits for its
-// second fence. Restarts if a concurrent change intervenes. Abandoning it at any step is safe; the
-// leader clears leftover `pending_change_scope` values.
+// until the shards enforce them, and then proposes it. After a change of settings commits, also
+// waits for a second fence, which rejects requests that still use the old settings. Restarts if a
+// concurrent change intervenes. Abandoning it at any step is safe; the leader clears leftover
+// `pending_change_scope` values.
 //
 // One step runs at a time, and the pending callback owns the object.
 class FencedChange : public std::enable_shared_from_this<FencedChange> {
@@ -42,7 +43,7 @@ class FencedChange : public std::enable_shared_from_this<FencedChange> {
   const Environment environment_;
   const Command command_;
   const Deadline deadline_;
-  std::string reconfigured_;  // The collection whose second fence to wait for, if any.
+  std::string reconfigured_collection_;  // The collection whose second fence to wait for, if any.
   Responder<CommandResult> respond_;
 };
 

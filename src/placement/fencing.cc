@@ -22,7 +22,7 @@ FenceScope ScopeOfChange(const cluster::CollectionInfo& before,
 FenceScopes RequiredFences(const Catalog& before, const Catalog& after) {
   FenceScopes scopes;
   for (const auto& [name, info] : before.collections) {
-    if (IsStagingName(name)) continue;  // No client uses it.
+    if (IsStagingName(name)) continue;  // Clients never access staging collections.
     const auto successor = after.collections.find(name);
     const bool is_dropped = successor == after.collections.end() || successor->second.id != info.id;
     const FenceScope scope = is_dropped ? FenceScope::kAll : ScopeOfChange(info, successor->second);
@@ -61,7 +61,8 @@ bool EnforcesFence(const cluster::ShardInfo& shard, const Liveness& liveness) {
     stuck_count += has_failed || liveness.HasResourceAlarm(replica.node) ? 1 : 0;
   }
   // Without a quorum of intact replicas with free space, the shard may be unable to commit
-  // anything, and dropping it is the remedy. Its workers enforce the fence from their map.
+  // anything, and dropping the collection must remain possible. In that case the workers enforce
+  // the fence from their copy of the cluster map.
   return all_have_map && 2 * stuck_count >= voter_count;
 }
 

@@ -11,16 +11,17 @@
 
 namespace vectron::placement {
 
-// What to do when a shard does not commit its fence in time.
+// What to do when a shard does not commit its fence in time: fail the change (kAbort) or commit it
+// anyway (kForce).
 enum class FenceMode { kAbort, kForce };
 
-// The collections whose cached metadata becomes wrong when `before` turns into `after`. New names
-// need no fence, because gateways always check with placement before reporting that a name does not
-// exist.
+// The collections whose cached metadata becomes stale when the catalog changes from `before` to
+// `after`. New names need no fence, because gateways always check with placement before reporting
+// that a name does not exist.
 FenceScopes RequiredFences(const Catalog& before, const Catalog& after);
 
-// The fence versions of the collections in `scopes`. STALE_EPOCH unless each of them is marked as
-// changing with at least that scope.
+// The fence versions of the collections in `scopes`. Fails with STALE_EPOCH unless each of them is
+// marked as changing with at least that scope.
 StatusOr<FenceVersions> RaisedFences(const FenceScopes& scopes, const Catalog& catalog);
 
 // Whether heartbeats show that the shard rejects requests older than its fence.

@@ -39,25 +39,25 @@ class FencingTest : public ::testing::Test {
   }
 
   const FenceScopes all_scopes_ = {{"blue", FenceScope::kAll}};
-  const FenceScopes aliases_ = {{"blue", FenceScope::kAliases}};
-  const FenceScopes settings_ = {{"blue", FenceScope::kSettings}};
+  const FenceScopes alias_scope_ = {{"blue", FenceScope::kAliases}};
+  const FenceScopes settings_scope_ = {{"blue", FenceScope::kSettings}};
   Catalog catalog_ = testing::ClusterOf(1);
 };
 
 TEST_F(FencingTest, OnlyChangesThatInvalidateCachesNeedFences) {
   const CollectionConfig& config = catalog_.collections.at("blue").config;
   EXPECT_EQ(FencesRequiredBy(DropCollection{"blue"}), all_scopes_);
-  EXPECT_EQ(FencesRequiredBy(SetPayloadIndex{"blue", "f", PayloadIndex{}}), settings_);
+  EXPECT_EQ(FencesRequiredBy(SetPayloadIndex{"blue", "f", PayloadIndex{}}), settings_scope_);
   EXPECT_EQ(FencesRequiredBy(ChangeSettings{{config}, {config, {"", R"({"enabled":true})"}}}),
-            settings_);
-  EXPECT_EQ(FencesRequiredBy(PointAliasAt("green")), aliases_);
+            settings_scope_);
+  EXPECT_EQ(FencesRequiredBy(PointAliasAt("green")), alias_scope_);
   EXPECT_TRUE(FencesRequiredBy(ChangeAliases{{{"new", "blue"}}}).empty());
   EXPECT_TRUE(FencesRequiredBy(SetReplicationFactor{"blue", 3}).empty());
 }
 
 TEST_F(FencingTest, FenceIsValidForOneChangeWithinItsScope) {
   EXPECT_EQ(ReasonOf(Commit(PointAliasAt("green"), FenceVersions())), Reason::kStaleEpoch);
-  const FenceVersions fences = Raise(aliases_);
+  const FenceVersions fences = Raise(alias_scope_);
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
   EXPECT_EQ(Commit(PointAliasAt("green"), fences), OkStatus());
   EXPECT_EQ(catalog_.collections.at("blue").pending_change_scope, FenceScope::kNone);
@@ -66,8 +66,8 @@ TEST_F(FencingTest, FenceIsValidForOneChangeWithinItsScope) {
 
 TEST_F(FencingTest, SettingsChangeAlsoFencesThePendingMap) {
   const SetPayloadIndex index{"blue", "f", PayloadIndex{}};
-  EXPECT_EQ(ReasonOf(Commit(index, Raise(aliases_))), Reason::kStaleEpoch);
-  const FenceVersions fences = Raise(settings_);
+  EXPECT_EQ(ReasonOf(Commit(index, Raise(alias_scope_))), Reason::kStaleEpoch);
+  const FenceVersions fences = Raise(settings_scope_);
   EXPECT_EQ(catalog_.collections.at("blue").pending_change_scope, FenceScope::kAliasesAndSettings);
   EXPECT_EQ(ReasonOf(Commit(DropCollection{"blue"}, fences)), Reason::kStaleEpoch);
   const CatalogStamp marked{catalog_.map_version};

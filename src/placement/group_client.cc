@@ -20,8 +20,8 @@ Status OutcomeUnknown(std::string_view reason) {
                    fmt::format("the change may or may not have been applied: {}", reason));
 }
 
-// Other commands are small and are needed to start a node or to free space, so they are allowed on
-// a nearly full disk.
+// Only creating a collection or a payload index counts as growth. Other commands are small and are
+// needed to start a node or to free space, so they are allowed on a nearly full disk.
 DiskSpaceUse SpaceUseOf(const Command& command) {
   const auto* set_index = std::get_if<SetPayloadIndex>(&command.body);
   const bool adds_data = std::holds_alternative<CreateCollection>(command.body) ||
@@ -43,7 +43,7 @@ struct GroupClient::ProposeCall {
         space_use(SpaceUseOf(change)),
         deadline(until),
         respond(std::move(done)) {}
-  // Handles a call that is destroyed between two attempts.
+  // If the call is destroyed between two attempts, an earlier attempt may have been applied.
   ~ProposeCall() {
     if (maybe_applied && respond.pending()) respond(OutcomeUnknown("placement is shutting down"));
   }

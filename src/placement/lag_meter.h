@@ -15,12 +15,13 @@ namespace vectron::placement {
 // loaded shard applies thousands of entries in that time. Not thread-safe.
 class LagMeter {
  public:
-  // Compares the latest reports. Call about once per second. The measurement restarts for a replica
-  // that has reached its target.
+  // Compares the latest reports. Call about once per second. A replica's measurement restarts once
+  // it has applied the index that its leader had when the measurement began.
   void Update(const ClusterView& view, TimePoint now);
 
   // Zero if the replica is caught up or unknown.
   Duration LagOf(GroupId group, ReplicaId replica, TimePoint now) const;
+  // The largest lag of any replica.
   Duration Longest(TimePoint now) const;
 
  private:

@@ -22,10 +22,10 @@ class LagMeterTest : public ::testing::Test {
   }
 
   // Advances one second, then both replicas report their applied index.
-  void SendHeartbeats(uint64_t leader, uint64_t other) {
+  void SendHeartbeats(uint64_t leader_applied, uint64_t follower_applied) {
     now_ += seconds(1);
-    Report(0, leader);
-    Report(1, other);
+    Report(0, leader_applied);
+    Report(1, follower_applied);
     meter_.Update(View(), now_);
   }
   ClusterView View() const {

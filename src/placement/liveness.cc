@@ -108,8 +108,8 @@ const cluster::ReplicaReport* Liveness::PreviousReportOf(
   return FindReport(entry->second.previous_replicas, shard, replica.replica);
 }
 
-Duration Liveness::FailedFor(ShardId shard, const cluster::ShardReplica& replica,
-                             TimePoint now) const {
+Duration Liveness::FailureDuration(ShardId shard, const cluster::ShardReplica& replica,
+                                   TimePoint now) const {
   const auto entry = entries_.find(replica.node);
   if (entry == entries_.end()) return Duration::zero();
   const auto since = entry->second.failing.find({shard, replica.replica});

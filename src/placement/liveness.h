@@ -40,9 +40,10 @@ class Liveness {
   // When the node last registered or sent a heartbeat to this leader; nullopt if never.
   std::optional<TimePoint> LastContact(NodeId node) const;
   // Whether the node has been continuously alive for longer than `alive_timeout`. By then, the
-  // death of any node that it replaces has been detected, so it is not mistaken for additional
-  // capacity.
+  // death of any node that it replaces has been detected, so the replacement is not mistaken for
+  // additional capacity.
   bool IsStable(NodeId node, TimePoint now) const;
+  // Whether the node last reported a full or stalled disk, or that it is out of memory.
   bool HasResourceAlarm(NodeId node) const;
   // The node's latest replica reports; empty if there are none.
   const std::vector<cluster::ReplicaReport>& Replicas(NodeId node) const;
@@ -52,7 +53,8 @@ class Liveness {
   const cluster::ReplicaReport* PreviousReportOf(ShardId shard,
                                                  const cluster::ShardReplica& replica) const;
   // How long the replica has been reported as failed; zero if it has not failed.
-  Duration FailedFor(ShardId shard, const cluster::ShardReplica& replica, TimePoint now) const;
+  Duration FailureDuration(ShardId shard, const cluster::ShardReplica& replica,
+                           TimePoint now) const;
   // The map version in the node's latest heartbeat, or 0.
   uint64_t MapVersion(NodeId node) const;
   // The tombstones whose replicas their nodes have reported as deleted.
@@ -64,7 +66,7 @@ class Liveness {
  private:
   struct Entry {
     TimePoint last_contact;
-    TimePoint alive_since = last_contact;  // without interruption
+    TimePoint alive_since = last_contact;  // start of the current uninterrupted period
     uint64_t map_version = 0;
     std::vector<cluster::ReplicaReport> replicas = {};  // sorted by shard
     std::vector<cluster::ReplicaReport> previous_replicas = {};

@@ -42,7 +42,8 @@ TEST_F(LivenessTest, OwnPauseDoesNotCountAgainstNodes) {
   liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "corrupt")}), kStart);
   liveness_.OnPause(seconds(60));
   EXPECT_TRUE(liveness_.IsAlive(kNode, kStart + seconds(61)));
-  EXPECT_EQ(liveness_.FailedFor(kShard, {ReplicaId(1), kNode}, kStart + seconds(61)), seconds(1));
+  EXPECT_EQ(liveness_.FailureDuration(kShard, {ReplicaId(1), kNode}, kStart + seconds(61)),
+            seconds(1));
   EXPECT_TRUE(liveness_.IsAlive(NodeId(8), kStart + seconds(61)));
 }
 
@@ -51,23 +52,23 @@ TEST_F(LivenessTest, FailureDurationStartsAtFirstReport) {
   for (int second = 0; second <= 4; ++second) {
     liveness_.OnHeartbeat(MakeHeartbeat({Report(1, "disk full")}), kStart + seconds(second));
   }
-  EXPECT_EQ(liveness_.FailedFor(kShard, replica, kStart + seconds(6)), seconds(6));
+  EXPECT_EQ(liveness_.FailureDuration(kShard, replica, kStart + seconds(6)), seconds(6));
   liveness_.OnHeartbeat(MakeHeartbeat({Report(1)}), kStart + seconds(7));
-  EXPECT_EQ(liveness_.FailedFor(kShard, replica, kStart + seconds(8)), seconds(0));
+  EXPECT_EQ(liveness_.FailureDuration(kShard, replica, kStart + seconds(8)), seconds(0));
   liveness_.OnHeartbeat(MakeHeartbeat({Report(2, "disk full")}), kStart + seconds(9));
-  EXPECT_EQ(liveness_.FailedFor(kShard, replica, kStart + seconds(10)), seconds(0));
+  EXPECT_EQ(liveness_.FailureDuration(kShard, replica, kStart + seconds(10)), seconds(0));
 }
 
 TEST_F(LivenessTest, OnHeartbeatReportsOnlySignificantChanges) {
   EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({Report(1)}), kStart));
-  cluster::ReplicaReport grown = Report(1);
-  grown.stats.applied = LogIndex(5);
-  EXPECT_FALSE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(1)));
-  grown.is_leader = true;
-  EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(2)));
-  EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({grown}), kStart + seconds(60)))
+  cluster::ReplicaReport report = Report(1);
+  report.stats.applied = LogIndex(5);
+  EXPECT_FALSE(liveness_.OnHeartbeat(MakeHeartbeat({report}), kStart + seconds(1)));
+  report.is_leader = true;
+  EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({report}), kStart + seconds(2)));
+  EXPECT_TRUE(liveness_.OnHeartbeat(MakeHeartbeat({report}), kStart + seconds(60)))
       << "the node had timed out";
-  cluster::HeartbeatRequest done = MakeHeartbeat({grown});
+  cluster::HeartbeatRequest done = MakeHeartbeat({report});
   done.destroyed = {{GroupId(9), ReplicaId(3), kNode}, {GroupId(9), ReplicaId(4), NodeId(8)}};
   EXPECT_TRUE(liveness_.OnHeartbeat(done, kStart + seconds(61)));
   EXPECT_EQ(liveness_.DestroyedReplicas(), std::vector{done.destroyed[0]})

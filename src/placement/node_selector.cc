@@ -62,7 +62,7 @@ std::optional<size_t> NodeSelector::Select(const ClusterView::Group& group,
     }
     const ClusterView::Node& entry = view_->nodes()[node];
     const int liveness_rank = entry.confirmed_alive ? 0 : entry.alive ? 1 : 2;
-    const std::tuple cost(liveness_rank, entry.has_resource_alarm, SharedLabels(node, others),
+    const std::tuple cost(liveness_rank, entry.has_resource_alarm, SharedLabelCount(node, others),
                           replica_counts_[node]);
     if (best.has_value() && best_cost <= cost) continue;
     best = node;
@@ -72,9 +72,10 @@ std::optional<size_t> NodeSelector::Select(const ClusterView::Group& group,
   return best;
 }
 
-size_t NodeSelector::SharedLabels(size_t node, const std::vector<size_t>& others) const {
+size_t NodeSelector::SharedLabelCount(size_t node, const std::vector<size_t>& others) const {
   size_t count = 0;
-  for (const size_t other : others) count += other == node ? 0 : view_->SharedLabels(node, other);
+  for (const size_t other : others)
+    count += other == node ? 0 : view_->SharedLabelCount(node, other);
   return count;
 }
 

@@ -38,7 +38,7 @@ class NodeSelector {
   size_t CountCandidates(const ClusterView::Group& group) const;
 
   // The total number of labels that `node` shares with `others`, excluding itself.
-  size_t SharedLabels(size_t node, const std::vector<size_t>& others) const;
+  size_t SharedLabelCount(size_t node, const std::vector<size_t>& others) const;
   size_t replica_count(size_t node) const { return replica_counts_[node]; }
   void OnAdded(size_t node);
   void OnRemoved(size_t node) { --replica_counts_[node]; }

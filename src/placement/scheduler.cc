@@ -182,7 +182,7 @@ class Planner {
         const bool is_leader = replica == &group.replicas[group.leader->replica];
         return std::tuple(!replica->live, node.has_resource_alarm,
                           node.info->state != cluster::NodeState::kUp,
-                          selector_.SharedLabels(replica->node, change.target_nodes),
+                          selector_.SharedLabelCount(replica->node, change.target_nodes),
                           selector_.replica_count(replica->node), !is_leader);
       };
       const auto worst =
@@ -294,7 +294,7 @@ class Planner {
   size_t SharedLabelCount(size_t node, const Group& group, const Replica& replica) const {
     size_t count = 0;
     for (const Replica& other : group.replicas) {
-      if (&other != &replica) count += view_.SharedLabels(node, other.node);
+      if (&other != &replica) count += view_.SharedLabelCount(node, other.node);
     }
     return count;
   }
