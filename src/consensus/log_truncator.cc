@@ -7,12 +7,12 @@ namespace vectron::consensus {
 namespace {
 
 // A log below both thresholds is not truncated.
-constexpr uint64_t kTruncateBytes = 256 << 10;
-constexpr uint64_t kTruncateEntries = 4096;
-// The log may grow this many times larger for an active follower than for an inactive one.
+constexpr uint64_t kTruncateThresholdBytes = 256 << 10;
+constexpr uint64_t kTruncateThresholdEntries = 4096;
+// A leader retains this many times more log for an active follower than for an inactive one.
 constexpr uint64_t kLaggingLogFactor = 4;
 // Minimum per-group log size limit, regardless of the number of groups.
-constexpr uint64_t kSmallLogBytes = 1 << 20;
+constexpr uint64_t kLogBytesLimitMin = 1 << 20;
 // Delay before repeating a flush request that did not advance the durable index.
 constexpr std::chrono::seconds kFlushRetryInterval{10};
 
@@ -26,13 +26,14 @@ bool LogTruncator::ExceedsRetentionLimit() const {
 uint64_t LogTruncator::LogBytesLimit() const {
   const HostOptions& options = *services_->options;
   return std::min(options.log_bytes_flush,
-                  std::max(services_->ShareOf(options.log_bytes_total), kSmallLogBytes));
+                  std::max(services_->ShareOf(options.log_bytes_total), kLogBytesLimitMin));
 }
 
 // A follower retains some entries because it may become leader and need to send them. Returns how
-// many entries of mean size fill half the log size limit, up to kTruncateEntries.
+// many to retain: the number of average-sized entries that fill half the log size limit, up to
+// kTruncateThresholdEntries.
 uint64_t LogTruncator::FollowerRetainedEntries(uint64_t entries, uint64_t bytes) const {
-  return std::min(kTruncateEntries, entries * (LogBytesLimit() / 2) / bytes);
+  return std::min(kTruncateThresholdEntries, entries * (LogBytesLimit() / 2) / bytes);
 }
 
 // Returns the index up to which the log can be truncated, or 0 if all entries are needed. Entries
@@ -44,10 +45,10 @@ LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex d
   // A follower receiving a snapshot needs the entries after it. If the disk is full, truncate
   // anyway and let the follower start over.
   if (services_->disk_full()) return point;
-  point = outgoing_->LimitTruncation(point);
+  point = outgoing_snapshots_->LimitTruncation(point);
   if (!status.is_leader()) {
     const uint64_t keep = status.is_sole_voter ? 0 : FollowerRetainedEntries(entries, bytes);
-    return std::max(std::min(point, released_),
+    return std::max(std::min(point, released_index_),
                     LogIndex(point.value() > keep ? point.value() - keep : 0));
   }
   const uint64_t limit = LogBytesLimit();
@@ -56,7 +57,7 @@ LogIndex LogTruncator::TruncationPoint(const RawNode::Status& status, LogIndex d
     // Retain less log for an inactive follower than for one that is merely lagging.
     if (bytes > (p.recent_active ? kLaggingLogFactor : 1) * limit) continue;
     const bool is_stuck = peers_->IsUnreachable(p.replica) || peers_->IsCatchUpPaused(p.replica);
-    point = std::min(point, is_stuck ? std::max(p.matched, released_) : p.matched);
+    point = std::min(point, is_stuck ? std::max(p.matched, released_index_) : p.matched);
   }
   return point;
 }
@@ -69,9 +70,9 @@ std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
   const uint64_t entries = status.last_index.value() - status.first_index.value() + 1;
   const LogIndex point = TruncationPoint(status, durable, entries, bytes);
   const uint64_t threshold_bytes =
-      std::min(kTruncateBytes, services_->options->log_bytes_flush / 4);
-  const bool should_truncate =
-      bytes >= threshold_bytes || entries >= kTruncateEntries || released_ >= status.first_index;
+      std::min(kTruncateThresholdBytes, services_->options->log_bytes_flush / 4);
+  const bool should_truncate = bytes >= threshold_bytes || entries >= kTruncateThresholdEntries ||
+                               released_index_ >= status.first_index;
   Plan plan{std::nullopt, bytes, entries, durable};
   if (should_truncate && point >= status.first_index) plan.truncate_to = point;
   return plan;
@@ -80,7 +81,7 @@ std::optional<LogTruncator::Plan> LogTruncator::MakePlan() const {
 void LogTruncator::RequestFlushIfNeeded(const Plan& plan, TimePoint now) {
   const bool is_large =
       plan.bytes > LogBytesLimit() || plan.entries > services_->options->log_entries_flush;
-  const bool must_free_space = services_->disk_full() && plan.bytes >= kTruncateBytes;
+  const bool must_free_space = services_->disk_full() && plan.bytes >= kTruncateThresholdBytes;
   if (!is_large && !must_free_space) return;
   // A flush would free nothing if the log is large for another reason, such as a lagging follower
   // or many unapplied entries.
@@ -89,11 +90,11 @@ void LogTruncator::RequestFlushIfNeeded(const Plan& plan, TimePoint now) {
       (!must_free_space && 4 * (applied.value() - plan.durable.value()) < plan.entries)) {
     return;
   }
-  if (flush_requested_.has_value() && flush_requested_->first == plan.durable &&
-      flush_requested_->second + kFlushRetryInterval > now) {
+  if (last_flush_request_.has_value() && last_flush_request_->first == plan.durable &&
+      last_flush_request_->second + kFlushRetryInterval > now) {
     return;
   }
-  flush_requested_ = {plan.durable, now};
+  last_flush_request_ = {plan.durable, now};
   replica_->machine().RequestFlush();
 }
 

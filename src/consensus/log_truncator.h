@@ -23,7 +23,7 @@ namespace vectron::consensus {
 // - The truncation point never exceeds the state machine's durable index or the core's applied
 //   index.
 // - Unless the disk is full, it never exceeds the index of an outgoing snapshot.
-// - The released index never decreases.
+// - The index set by Release never decreases.
 //
 // Not thread-safe. The constructor's arguments must outlive it.
 class LogTruncator {
@@ -38,11 +38,16 @@ class LogTruncator {
 
   LogTruncator(const RawNode* node, const Replica* replica, const GroupServices* services,
                const GroupPeers* peers, const OutgoingSnapshots* outgoing)
-      : node_(node), replica_(replica), services_(services), peers_(peers), outgoing_(outgoing) {}
+      : node_(node),
+        replica_(replica),
+        services_(services),
+        peers_(peers),
+        outgoing_snapshots_(outgoing) {}
 
+  // Stops retaining the entries up to `index`, except for followers that are actively catching up.
   // See Host::ReleaseLog.
-  void Release(LogIndex index) { released_ = std::max(released_, index); }
-  // Returns true if the log is larger than a leader retains even for an active follower.
+  void Release(LogIndex index) { released_index_ = std::max(released_index_, index); }
+  // Returns true if the log exceeds the maximum size that a leader retains for a lagging follower.
   bool ExceedsRetentionLimit() const;
 
   // Returns nullopt if the log is empty.
@@ -61,12 +66,12 @@ class LogTruncator {
   const Replica* const replica_;
   const GroupServices* const services_;
   const GroupPeers* const peers_;
-  const OutgoingSnapshots* const outgoing_;
+  const OutgoingSnapshots* const outgoing_snapshots_;
 
   // Entries up to this index are retained only for replicas that are actively catching up.
-  LogIndex released_;
+  LogIndex released_index_;
   // Durable index and time of the last flush request.
-  std::optional<std::pair<LogIndex, TimePoint>> flush_requested_;
+  std::optional<std::pair<LogIndex, TimePoint>> last_flush_request_;
 };
 
 }  // namespace vectron::consensus

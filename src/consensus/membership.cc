@@ -91,7 +91,7 @@ Membership GetMembership(Reader* reader) {
   return membership;
 }
 
-Status Malformed() { return Corruption("a group's membership is malformed"); }
+Status MalformedMembershipError() { return Corruption("a group's membership is malformed"); }
 
 }  // namespace
 
@@ -99,7 +99,7 @@ StatusOr<Membership> DecodeMembership(std::string_view bytes) {
   if (bytes.empty()) return Membership{};
   Reader reader(bytes);
   Membership membership = GetMembership(&reader);
-  if (!reader.Done()) return Malformed();
+  if (!reader.Done()) return MalformedMembershipError();
   return membership;
 }
 
@@ -119,7 +119,7 @@ StatusOr<LocalMembership> DecodeLocalMembership(std::string_view bytes) {
     local.self = ReplicaId(reader.Fixed64());
     local.was_removed = reader.Fixed8() != 0;
   }
-  if (!reader.Done()) return Malformed();
+  if (!reader.Done()) return MalformedMembershipError();
   return local;
 }
 

@@ -33,7 +33,8 @@ class MembershipChanger {
 
   bool has_request() const { return change_.has_value(); }
 
-  // Returns an error if the change is invalid or another one is in progress.
+  // Returns an error if the change is invalid or another one is in progress. `based_on` is the log
+  // index of the membership that the change was computed from, or 0 to skip the staleness check.
   Status CheckCanBegin(const Membership& target, LogIndex based_on) const;
   // Requires that CheckCanBegin succeeded.
   void Begin(Membership target, LogIndex based_on, WaiterPtr<LogIndex> waiter, TimePoint now);

@@ -58,7 +58,8 @@ std::optional<std::vector<Member>> NextMembers(const GroupStatus& status,
   const bool has_transferee =
       std::any_of(desired.begin(), desired.end(),
                   [&](const Member& member) { return IsVoterIn(status.members, member.replica); });
-  // If every desired member is new, keep the leader as a voter until one of them can take over.
+  // If every desired member is new, keep the leader as a voter until leadership can be transferred
+  // to a new member.
   if (!has_transferee) next.push_back(*Find(status.members, status.self));
   return next;
 }

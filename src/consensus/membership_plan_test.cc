@@ -13,7 +13,7 @@ namespace {
 Member Voter(uint64_t id) { return {ReplicaId(id), NodeId(id), false}; }
 Member Learner(uint64_t id) { return {ReplicaId(id), NodeId(id), true}; }
 
-GroupStatus LedBy(uint64_t leader, std::vector<Member> members) {
+GroupStatus LeaderStatus(uint64_t leader, std::vector<Member> members) {
   GroupStatus status;
   status.self = ReplicaId(leader);
   status.is_leader = true;
@@ -33,40 +33,42 @@ using Members = std::vector<Member>;
 
 TEST(MembershipPlanTest, MissingReplicaJoinsAsLearnerFirst) {
   const Members desired = {Voter(1), Voter(2), Voter(3)};
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1)}), desired),
+  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1)}), desired),
             (Members{Voter(1), Learner(2), Learner(3)}));
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Learner(2), Learner(3)}), desired), desired);
-  EXPECT_EQ(NextMembers(LedBy(1, desired), desired), std::nullopt);
-  EXPECT_TRUE(HasMembers(LedBy(1, desired), desired));
+  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Learner(2), Learner(3)}), desired), desired);
+  EXPECT_EQ(NextMembers(LeaderStatus(1, desired), desired), std::nullopt);
+  EXPECT_TRUE(HasMembers(LeaderStatus(1, desired), desired));
 }
 
 TEST(MembershipPlanTest, ReplacedVoterStaysUntilReplacementIsPromoted) {
   const Members desired = {Voter(1), Voter(2), Voter(4)};
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2), Voter(3)}), desired),
+  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2), Voter(3)}), desired),
             (Members{Voter(1), Voter(2), Voter(3), Learner(4)}));
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2), Voter(3), Learner(4)}), desired), desired);
+  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2), Voter(3), Learner(4)}), desired),
+            desired);
 }
 
 TEST(MembershipPlanTest, SingleReplicaMovesThroughTwoVoters) {
   const Members desired = {Voter(2)};
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1)}), desired), (Members{Voter(1), Learner(2)}));
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Learner(2)}), desired), (Members{Voter(2), Voter(1)}));
+  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1)}), desired), (Members{Voter(1), Learner(2)}));
+  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Learner(2)}), desired),
+            (Members{Voter(2), Voter(1)}));
   // The host transfers leadership, and the new leader completes the change.
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2)}), desired), desired);
-  EXPECT_EQ(NextMembers(LedBy(2, {Voter(1), Voter(2)}), desired), desired);
+  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2)}), desired), desired);
+  EXPECT_EQ(NextMembers(LeaderStatus(2, {Voter(1), Voter(2)}), desired), desired);
 }
 
 TEST(MembershipPlanTest, NoChangeOnFollowerOrDuringJointConsensus) {
-  GroupStatus status = LedBy(1, {Voter(1), Voter(2)});
+  GroupStatus status = LeaderStatus(1, {Voter(1), Voter(2)});
   const Members desired = {Voter(1)};
   status.is_joint = true;
   EXPECT_EQ(NextMembers(status, desired), std::nullopt);
   status.members = desired;
   EXPECT_FALSE(HasMembers(status, desired));  // The outgoing voter is still needed.
-  status = LedBy(1, {Voter(1), Voter(2)});
+  status = LeaderStatus(1, {Voter(1), Voter(2)});
   status.is_leader = false;
   EXPECT_EQ(NextMembers(status, desired), std::nullopt);
-  EXPECT_EQ(NextMembers(LedBy(1, {Voter(1), Voter(2)}), {}), std::nullopt);
+  EXPECT_EQ(NextMembers(LeaderStatus(1, {Voter(1), Voter(2)}), {}), std::nullopt);
 }
 
 // Simulates the host executing each step, with random targets and leader changes.
@@ -90,7 +92,7 @@ TEST(MembershipPlanTest, ConvergesFromAnyMembership) {
     int steps = 0;
     for (;; ++steps) {
       ASSERT_LT(steps, 8);
-      const GroupStatus status = LedBy(leader, members);
+      const GroupStatus status = LeaderStatus(leader, members);
       const auto next = NextMembers(status, desired);
       ASSERT_EQ(next.has_value(), !HasMembers(status, desired));
       if (!next.has_value()) break;

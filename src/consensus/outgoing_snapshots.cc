@@ -13,8 +13,8 @@ namespace {
 // Idle time after which an offered snapshot is deleted. The snapshot pins the log after its index,
 // so the shorter time applies when the log is large. A follower that needs a snapshot requests it
 // again on every heartbeat.
-constexpr std::chrono::seconds kSnapshotIdle{10};
-constexpr std::chrono::seconds kSnapshotIdleWithLargeLog{1};
+constexpr std::chrono::seconds kSnapshotIdleTimeout{10};
+constexpr std::chrono::seconds kSnapshotIdleTimeoutWithLargeLog{1};
 
 }  // namespace
 
@@ -62,14 +62,14 @@ Status OutgoingSnapshots::OnSent(ReplicaId to, const Status& status, TimePoint n
                      std::string(status.message()));
   }
   // Keep the snapshot for a while so that a retry can resume the transfer.
-  if (offered_.has_value()) offered_->used = now;
+  if (offered_.has_value()) offered_->last_used = now;
   if (status.ok() && sending_.empty()) Withdraw();
   return node_->ReportSnapshot(to, status.ok());
 }
 
 void OutgoingSnapshots::WithdrawIfIdle(bool is_log_large, TimePoint now) {
-  const Duration idle_max = is_log_large ? kSnapshotIdleWithLargeLog : kSnapshotIdle;
-  if (offered_->used + idle_max <= now) Withdraw();
+  const Duration idle_max = is_log_large ? kSnapshotIdleTimeoutWithLargeLog : kSnapshotIdleTimeout;
+  if (offered_->last_used + idle_max <= now) Withdraw();
 }
 
 void OutgoingSnapshots::Withdraw() {

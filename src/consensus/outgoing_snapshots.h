@@ -13,8 +13,9 @@
 namespace vectron::consensus {
 
 // The snapshots that a leader makes for lagging followers (Raft thesis chapter 5). A snapshot is
-// saved, then offered to the core, sent to any number of followers, and finally withdrawn. The
-// caller runs the save and the transfers in the background and reports their results.
+// saved, then offered to the Raft core (made available for it to send), sent to any number of
+// followers, and finally withdrawn. The caller runs the save and the transfers in the background
+// and reports their results.
 //
 // Invariants:
 // - At most one snapshot is being saved, and at most one is offered.
@@ -63,7 +64,7 @@ class OutgoingSnapshots {
   struct OfferedSnapshot {
     SnapshotDirectories::DirectoryPtr directory;
     LogIndex index;
-    TimePoint used;
+    TimePoint last_used;
   };
 
   void Withdraw();

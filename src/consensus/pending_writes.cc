@@ -17,7 +17,7 @@ void PendingWrites::Add(uint64_t number, std::vector<RawNode::Message> messages,
 }
 
 void PendingWrites::HoldMessages(std::vector<RawNode::Message> messages) {
-  Unpersisted& last = unpersisted_.back();
+  UnpersistedWrite& last = unpersisted_.back();
   for (RawNode::Message& message : messages) last.messages.push_back(std::move(message));
 }
 

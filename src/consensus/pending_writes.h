@@ -27,14 +27,14 @@ namespace vectron::consensus {
 // Not thread-safe.
 class PendingWrites {
  public:
-  // `hard_state` is the one in the log.
+  // `hard_state` is the hard state currently stored in the log.
   PendingWrites(GroupId group, const HardState& hard_state)
       : group_(group), written_hard_state_(hard_state) {}
 
   bool empty() const { return unpersisted_.empty(); }
   size_t size() const { return unpersisted_.size(); }
 
-  // Records the write of Ready `number`, for which `messages` must wait.
+  // Records the log write of Ready `number`, and holds `messages` until that write is durable.
   void Add(uint64_t number, std::vector<RawNode::Message> messages, TimePoint now);
   // Holds `messages` until the newest write is durable. Requires !empty().
   void HoldMessages(std::vector<RawNode::Message> messages);
@@ -55,7 +55,7 @@ class PendingWrites {
   bool is_stalled() const { return is_stalled_; }
 
  private:
-  struct Unpersisted {
+  struct UnpersistedWrite {
     uint64_t number = 0;
     std::vector<RawNode::Message> messages;
     TimePoint since;
@@ -63,7 +63,7 @@ class PendingWrites {
 
   const GroupId group_;
 
-  std::deque<Unpersisted> unpersisted_;
+  std::deque<UnpersistedWrite> unpersisted_;
   std::optional<HardState> deferred_hard_state_;
   HardState written_hard_state_;
   bool is_stalled_ = false;

@@ -94,7 +94,7 @@ void ProposalQueue::AbandonAfter(LogIndex index, const Status& error) {
 void ProposalQueue::Expire(TimePoint now) {
   for (const Queued& proposal : queued_) {
     const Deadline deadline = proposal.waiter->deadline();
-    if (LeaderWaitExpired(*node_, election_max_, proposal.since, deadline, now)) {
+    if (LeaderWaitExpired(*node_, election_timeout_max_, proposal.since, deadline, now)) {
       proposal.waiter->Complete(
           MakeError(Reason::kUnavailable, "the group has no leader; the write was not applied"));
     }

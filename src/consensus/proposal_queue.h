@@ -33,8 +33,8 @@ class ProposalQueue {
     TimePoint since;
   };
 
-  ProposalQueue(const RawNode* node, Duration election_max)
-      : node_(node), election_max_(election_max) {}
+  ProposalQueue(const RawNode* node, Duration election_timeout_max)
+      : node_(node), election_timeout_max_(election_timeout_max) {}
 
   bool has_queued() const { return !queued_.empty(); }
   bool has_appended() const { return !appended_.empty(); }
@@ -45,7 +45,7 @@ class ProposalQueue {
   // Dequeues a batch of bounded size. Pass it to OnAppended if the core accepts it, or to Requeue
   // to try again later.
   std::vector<Queued> TakeBatch();
-  // `batch` became the entries of term `term` that end at index `last`.
+  // Records that `batch` was appended to the log in term `term`, with its last entry at `last`.
   void OnAppended(std::vector<Queued> batch, LogIndex last, Term term);
   void Requeue(std::vector<Queued> batch);
 
@@ -63,7 +63,7 @@ class ProposalQueue {
 
  private:
   const RawNode* const node_;
-  const Duration election_max_;
+  const Duration election_timeout_max_;
 
   std::deque<Queued> queued_;
   std::deque<AppendedProposal> appended_;

@@ -37,7 +37,8 @@ class LogWriter {
   // Returns true if the last write failed because the disk was full.
   bool disk_full() const { return disk_full_.load(std::memory_order_relaxed); }
 
-  // Returns true if a write has been pending for seconds, although the disk is not full.
+  // Returns true if a write has been pending for longer than the stall timeout (4 s plus 1 s per
+  // MB), although the disk is not full.
   bool IsStalled();
 
   // Writes the queued batches, or fails them if the disk is full, then joins the thread.

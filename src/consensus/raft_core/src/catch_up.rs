@@ -19,16 +19,17 @@ struct Follower {
     fetch: Option<u64>,
     /// First index of the last block sent.
     sent_first: u64,
-    /// The follower's match index. The two counts below track how often the block after it was
-    /// sent, and how often it was requested since the last send.
+    /// The follower's match index.
     matched: u64,
+    /// Number of times the block that starts at `matched + 1` was sent.
     sent_count: u32,
+    /// Number of times that block was requested since it was last sent.
     request_count: u32,
 }
 
 impl Follower {
     /// Returns true if the entries starting at `first` should be read now.
-    fn is_due(&mut self, first: u64, progress: &Progress) -> bool {
+    fn should_fetch(&mut self, first: u64, progress: &Progress) -> bool {
         if self.matched != progress.matched {
             self.matched = progress.matched;
             self.sent_count = 0;
@@ -95,7 +96,7 @@ impl CatchUp {
                 continue;
             }
             let follower = self.followers.entry(*id).or_default();
-            if !follower.is_due(first, progress) {
+            if !follower.should_fetch(first, progress) {
                 continue;
             }
             self.next_fetch += 1;

@@ -6,7 +6,7 @@ use std::collections::HashSet;
 use raft::eraftpb::{ConfState, Message, MessageType};
 use raft::{Raft, StateRole, Storage};
 
-/// Far above any reachable value. A message that exceeds these limits is corrupt or malicious.
+/// Limits far above any real term or index. A message that exceeds them is corrupt or malicious.
 const TERM_MAX: u64 = 1 << 48;
 const INDEX_MAX: u64 = 1 << 56;
 

@@ -9,7 +9,7 @@ use raft::eraftpb::{Entry, EntryType};
 
 const HEADER_BYTES: usize = 17;
 
-/// Output buffer for encoding. Writing directly to it copies large entries only once.
+/// Output buffer for encoding. Encoding straight into the caller's buffer avoids a second copy.
 pub trait Sink {
     fn reserve(&mut self, bytes: usize);
     fn put(&mut self, bytes: &[u8]);
