@@ -40,7 +40,7 @@ void FuzzOne(std::string_view input) {
     VECTRON_CHECK(Encode(*round_trip) == encoded);
   }
   // Returns a value or an error; either is fine.
-  const auto outcome = vectron::shard::DecodeOutcome(input);
+  const auto outcome = vectron::shard::DecodeWriteResult(input);
   VECTRON_CHECK(outcome.ok() || !outcome.status().message().empty());
 }
 
@@ -59,6 +59,6 @@ std::vector<std::string> FuzzSeeds() {
       vectron::shard::EncodeDescriptionCommand(SampleDescription()),
       EncodeCommand(vectron::ClearPayload{{number}},
                     {.range_version = 3, .description = SampleDescription()}),
-      vectron::shard::EncodeOutcome(1000),
+      vectron::shard::EncodeWriteResult(1000),
   };
 }

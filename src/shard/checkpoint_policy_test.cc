@@ -36,7 +36,7 @@ class CheckpointPolicyTest : public ::testing::Test {
     index_.unindexed_vector_count += count;
   }
   void Link(uint64_t count) { index_.unindexed_vector_count -= count; }
-  void Write() { policy_.SetCheckpoint(index_, now_); }
+  void WriteCheckpoint() { policy_.SetCheckpoint(index_, now_); }
 
   TimePoint now_ = SystemClock().Now();
   CheckpointPolicy policy_{kOptions, now_};
@@ -68,7 +68,7 @@ TEST_F(CheckpointPolicyTest, BulkLoadIsCheckpointedOnceAfterIndexing) {
   }
   Link(10'000);
   ASSERT_TRUE(IsDue());
-  Write();
+  WriteCheckpoint();
   EXPECT_TRUE(policy_.IsUnchanged(index_));
   EXPECT_EQ(SecondsUntilDue(1000), 0);
 }
@@ -77,7 +77,7 @@ TEST_F(CheckpointPolicyTest, WaitForStalledBacklogTimesOut) {
   Put(1'000'000);
   policy_.Request();
   ASSERT_EQ(SecondsUntilDue(300), 101);
-  Write();
+  WriteCheckpoint();
   // The new links justify another checkpoint. It waits for indexing to finish, but not for the
   // interval.
   for (int i = 0; i < 9; ++i) {
@@ -87,7 +87,7 @@ TEST_F(CheckpointPolicyTest, WaitForStalledBacklogTimesOut) {
   EXPECT_FALSE(policy_.IsUnchanged(index_));
   Link(100'000);
   ASSERT_TRUE(IsDue());
-  Write();
+  WriteCheckpoint();
   EXPECT_TRUE(policy_.IsUnchanged(index_));
   EXPECT_EQ(SecondsUntilDue(1000), 0);
 }
@@ -109,7 +109,7 @@ TEST_F(CheckpointPolicyTest, FewNewLinksDoNotTriggerCheckpoint) {
   Link(985'000);
   policy_.Request();
   IsDue();
-  Write();
+  WriteCheckpoint();
   Link(15'000);
   EXPECT_EQ(SecondsUntilDue(1000), 0);
   EXPECT_TRUE(policy_.IsUnchanged(index_));
@@ -123,7 +123,7 @@ TEST_F(CheckpointPolicyTest, NextCheckpointRequiresChangedFraction) {
   Put(100'000);
   Link(100'000);
   ASSERT_TRUE(IsDue());
-  Write();
+  WriteCheckpoint();
   for (int i = 0; i < 33; ++i) {
     Put(1000);
     Link(1000);
@@ -138,7 +138,7 @@ TEST_F(CheckpointPolicyTest, RequestBypassesInterval) {
   Put(100'000);
   Link(100'000);
   ASSERT_TRUE(IsDue());
-  Write();
+  WriteCheckpoint();
   Put(50'000);
   Link(50'000);
   EXPECT_FALSE(IsDue());

@@ -12,8 +12,8 @@ namespace vectron::shard {
 namespace {
 
 // Estimates the size of a checkpoint with `vector_count` vectors from the previous one, and applies
-// `on_low_disk` if it does not fit. The store must be flushed: it then holds everything up to
-// checkpoint_applied, which therefore stays valid without the checkpoint.
+// `on_low_disk` if it does not fit. The caller must have flushed the store, so that
+// checkpoint_applied stays valid even if the previous checkpoint is deleted.
 Status EnsureSpaceForCheckpoint(ShardState* state, uint64_t vector_count,
                                 LowDiskPolicy on_low_disk) {
   const LogIndex applied(state->checkpoint_applied);
@@ -33,7 +33,8 @@ Status EnsureSpaceForCheckpoint(ShardState* state, uint64_t vector_count,
                      fmt::format("the index checkpoint needs about {} free bytes, the disk has {}",
                                  min_free_bytes, free_bytes));
   }
-  // The margin keeps the write from filling the disk, which the Raft log also needs.
+  // Keep the previous checkpoint if the new one fits with a 25% margin, which leaves space for the
+  // Raft log, or if it would not fit even after the deletion.
   if (free_bytes >= estimated_bytes / 4 * 5 || free_bytes + *previous_bytes < estimated_bytes)
     return OkStatus();
   VECTRON_LOG_WARN("shard {}: deleting the index checkpoint to free space for the next one",
@@ -77,7 +78,7 @@ bool Checkpointer::RunCheckpoint(CheckpointRule rule) {
 }
 
 Status Checkpointer::Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk) {
-  MutexLock serial(mutex_);
+  MutexLock checkpoint_lock(mutex_);
   const std::shared_ptr<ShardState> state = states_.Shared();
   PointIndex::SnapshotPtr index_snapshot;  // must be destroyed before `state`
   LogIndex applied;
@@ -98,7 +99,7 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk) 
   }
   // Flush the store first, because an index checkpoint that is ahead of the store is unusable.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
-  const LogIndex last(state->checkpoint_applied);
+  const LogIndex previous_applied(state->checkpoint_applied);
   if (index_snapshot != nullptr) {
     VECTRON_RETURN_IF_ERROR(
         EnsureSpaceForCheckpoint(state.get(), counts.vector_count, on_low_disk));
@@ -106,8 +107,8 @@ Status Checkpointer::Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk) 
         state->checkpoints.Write(*state->index, *index_snapshot, applied, bytes_per_second_max_));
     policy.SetCheckpoint(counts, clock_.Now());
     state->restart_reservation.EndCheckpoint();
-  } else if (unchanged && applied > last) {
-    VECTRON_RETURN_IF_ERROR(state->checkpoints.Advance(last, applied));
+  } else if (unchanged && applied > previous_applied) {
+    VECTRON_RETURN_IF_ERROR(state->checkpoints.Advance(previous_applied, applied));
     policy.AdvanceCheckpoint(clock_.Now());
   } else {
     return OkStatus();

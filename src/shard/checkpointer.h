@@ -23,8 +23,8 @@ enum class CheckpointRule {
 // What to do if the disk has no space for a new checkpoint beside the previous one.
 enum class LowDiskPolicy {
   kKeepPrevious,  // Fail with DISK_FULL instead of filling the disk.
-  // Delete it first. After a crash during the write, the index is rebuilt from the store, which is
-  // slow but loses nothing.
+  // Delete the previous checkpoint first. After a crash during the write, the index is rebuilt from
+  // the store, which is slow but loses nothing.
   kDeletePrevious,
 };
 
@@ -42,8 +42,9 @@ class Checkpointer {
   Checkpointer(const ShardOptions& options, const ShardEnvironment& environment,
                const StateHolder* states, BackgroundRunner* background);
 
-  // Flushes the store and writes a checkpoint according to `rule`. If none is written and the index
-  // is unchanged, relabels the last one as current. The caller must not hold the apply mutex.
+  // Flushes the store and writes a checkpoint according to `rule`. If the vector index is unchanged
+  // and no checkpoint is written, advances the previous checkpoint to the applied log index. The
+  // caller must not hold the apply mutex.
   Status Checkpoint(CheckpointRule rule, LowDiskPolicy on_low_disk = LowDiskPolicy::kKeepPrevious);
   // Requests Checkpoint(kIfDue) in the background. If another kind of background task is running,
   // the request stays pending until the next call.
@@ -53,7 +54,7 @@ class Checkpointer {
 
  private:
   void RunFlushes();
-  // Logs a failure and returns false.
+  // Calls Checkpoint. If that fails, logs the error and returns false.
   bool RunCheckpoint(CheckpointRule rule);
 
   const ShardId shard_id_;

@@ -20,9 +20,9 @@ static_assert(std::endian::native == std::endian::little,
               "results are stored in native byte order");
 
 // The newest format. Formats up to 11 belong to cluster version 1. The proposer must gate every
-// later one on the cluster version (model/cluster_version.h).
+// later format on the cluster version (model/cluster_version.h).
 constexpr uint32_t kCommandFormat = 13;
-// Requires feature::kVectorChanges.
+// First format that can add and remove vectors. Requires feature::kVectorChanges.
 constexpr uint32_t kVectorChangeFormat = 12;
 // First format whose conditions are messages instead of JSON text.
 constexpr uint32_t kFilterMessageFormat = 11;
@@ -46,7 +46,8 @@ constexpr uint32_t kChangeBytesFormat = 3;
 // Defaults for entries that omit the limits. Changing them would make replicas diverge.
 constexpr uint64_t kDefaultPayloadBytesMax = 1 << 20;
 constexpr uint64_t kDefaultChangeBytesMax = std::numeric_limits<uint64_t>::max();
-// The limit of vector updates before kWrittenPointsFormat, regardless of the value in the entry.
+// The change_bytes_max of vector updates in formats before kWrittenPointsFormat. It overrides the
+// value in the entry.
 constexpr uint64_t kOldVectorChangeBytesMax = 64 << 20;
 
 namespace pb = ::vectron::internal;
@@ -56,9 +57,9 @@ bool HasSparseVector(const Point& point) {
                      [](const NamedVector& vector) { return !vector.indices.empty(); });
 }
 
-// Each operator stores the limits that apply to the write, and returns the lowest format that can
-// represent it.
-struct LimitsAndFormat {
+// Visitor for WriteOp. Each overload stores the limits that apply to the write in `command`, and
+// returns the lowest format that can represent the write.
+struct LimitsAndFormatVisitor {
   pb::ShardCommand* command;
   const CommandHeader& header;
 
@@ -104,7 +105,7 @@ bool RequiresSparseFormat(const VectorConfig& config) {
 }
 
 // Returns the lowest format that can represent the description.
-uint32_t FormatOf(const DescriptionPtr& description) {
+uint32_t MinFormatFor(const DescriptionPtr& description) {
   if (!description->slots.empty()) return kVectorChangeFormat;
   const auto& vectors = description->vectors;
   return std::any_of(vectors.begin(), vectors.end(), RequiresSparseFormat) ? kSparseFormat
@@ -115,9 +116,9 @@ Status Malformed(std::string_view detail) {
   return Corruption(fmt::format("malformed shard command: {}", detail));
 }
 
-// Other writes only store or remove the given data. They need no work budget, so they keep a format
-// that older replicas can read.
-bool ChargesWork(const WriteOp& op) {
+// Returns true if the write can consume the work budget. Other writes only store or remove the
+// given data. They need no work budget, so they keep a format that older replicas can read.
+bool NeedsWorkBudget(const WriteOp& op) {
   if (const auto* upsert = std::get_if<UpsertPoints>(&op)) return !upsert->condition.empty();
   return std::holds_alternative<SetPayload>(op) || std::holds_alternative<DeletePayloadKeys>(op) ||
          std::holds_alternative<UpdateVectors>(op) || std::holds_alternative<DeleteVectors>(op);
@@ -129,12 +130,12 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   google::protobuf::Arena arena;
   auto* command = google::protobuf::Arena::CreateMessage<pb::ShardCommand>(&arena);
   EncodeWriteOp(op, command);
-  uint32_t format = std::visit(LimitsAndFormat{command, header}, op);
+  uint32_t format = std::visit(LimitsAndFormatVisitor{command, header}, op);
   if (header.range_version != 0) {
     command->set_range_version(header.range_version);
     format = std::max(format, kRangeVersionFormat);
   }
-  if (header.work_max != UINT64_MAX && ChargesWork(op)) {
+  if (header.work_max != UINT64_MAX && NeedsWorkBudget(op)) {
     command->set_work_max(header.work_max);
     format = std::max(format, kWorkBudgetFormat);
   }
@@ -150,7 +151,7 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   }
   if (header.description != nullptr) {
     EncodeDescription(*header.description, command->mutable_description());
-    format = std::max(format, FormatOf(header.description));
+    format = std::max(format, MinFormatFor(header.description));
   }
   command->set_format(format);
   std::string encoded;
@@ -161,7 +162,7 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
 std::string EncodeDescriptionCommand(const DescriptionPtr& description) {
   pb::ShardCommand command;
   EncodeDescription(*description, command.mutable_description());
-  command.set_format(FormatOf(description));
+  command.set_format(MinFormatFor(description));
   std::string encoded;
   VECTRON_CHECK(command.SerializeToString(&encoded));
   return encoded;
@@ -242,14 +243,14 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   return decoded;
 }
 
-std::string EncodeOutcome(uint64_t changed_count) {
+std::string EncodeWriteResult(uint64_t changed_count) {
   return std::string(reinterpret_cast<const char*>(&changed_count), sizeof(changed_count));
 }
 
-StatusOr<uint64_t> DecodeOutcome(std::string_view outcome) {
+StatusOr<uint64_t> DecodeWriteResult(std::string_view result) {
   uint64_t changed_count = 0;
-  if (outcome.size() != sizeof(changed_count)) return Corruption("malformed write result");
-  std::memcpy(&changed_count, outcome.data(), sizeof(changed_count));
+  if (result.size() != sizeof(changed_count)) return Corruption("malformed write result");
+  std::memcpy(&changed_count, result.data(), sizeof(changed_count));
   return changed_count;
 }
 

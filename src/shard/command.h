@@ -22,8 +22,8 @@ namespace vectron::shard {
 struct CommandHeader {
   // Maximum size to which SetPayload or OverwritePayload may grow a payload.
   uint64_t payload_bytes_max = Limits{}.payload_bytes_max;
-  // Maximum total size of the payloads that a change of payloads or vectors writes, unless it
-  // writes only one point. A change of vectors rewrites the payloads of its points.
+  // Maximum total size of the payloads written by one payload or vector update. Not enforced if the
+  // update writes only one point. Vector updates count because they rewrite their points' payloads.
   uint64_t change_bytes_max = Limits{}.request_bytes_max;
   // Work budget for applying the entry (base/budget.h). An entry that exceeds it fails with
   // LIMIT_EXCEEDED and changes nothing. Unlimited in older formats.
@@ -54,7 +54,7 @@ struct Command {
   std::string json_condition = {};
   // In older formats, points that the write skips count toward change_bytes_max.
   bool counts_skipped_points = false;
-  // The collection's vectors as of `fence`.
+  // The collection's vector configurations at the catalog version of `fence`.
   std::optional<std::vector<VectorConfig>> desired_vectors = {};
 };
 
@@ -74,7 +74,7 @@ std::string EncodeFenceCommand(const Fence& fence, const Description& descriptio
 StatusOr<Command> DecodeCommand(std::string_view command);
 
 // Encodes the result of a write: the number of points changed.
-std::string EncodeOutcome(uint64_t changed_count);
-StatusOr<uint64_t> DecodeOutcome(std::string_view outcome);
+std::string EncodeWriteResult(uint64_t changed_count);
+StatusOr<uint64_t> DecodeWriteResult(std::string_view result);
 
 }  // namespace vectron::shard

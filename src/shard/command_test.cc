@@ -196,9 +196,9 @@ TEST(CommandTest, InvalidDescriptionIsCorruption) {
   EXPECT_EQ(ReasonOf(DecodeDescription("\xff\x01garbage").status()), Reason::kCorruption);
 }
 
-TEST(CommandTest, OutcomeRoundTrips) {
-  EXPECT_EQ(*DecodeOutcome(EncodeOutcome(123456789)), 123456789u);
-  EXPECT_EQ(ReasonOf(DecodeOutcome("abc").status()), Reason::kCorruption);
+TEST(CommandTest, WriteResultRoundTrips) {
+  EXPECT_EQ(*DecodeWriteResult(EncodeWriteResult(123456789)), 123456789u);
+  EXPECT_EQ(ReasonOf(DecodeWriteResult("abc").status()), Reason::kCorruption);
 }
 
 // An entry that cannot be decoded would stop every replica.

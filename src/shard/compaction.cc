@@ -11,7 +11,7 @@ namespace vectron::shard {
 namespace {
 
 // Number of vectors relocated per batch. Writes are blocked during a batch.
-constexpr size_t kBatchCount = 32;
+constexpr size_t kRelocationBatchSize = 32;
 constexpr std::chrono::milliseconds kCompactionPollPeriod{5};
 
 }  // namespace
@@ -39,8 +39,9 @@ Status Compaction::Run() {
     }
     VECTRON_RETURN_IF_ERROR(PurgeIndex());
   }
-  // Checkpoint first: until then, a restart would need the memory that was just freed. If the disk
-  // is too full, purging the store may free enough space for the next attempt.
+  // Checkpoint before purging the store: a restart from the old checkpoint would need the memory
+  // that was just freed. Purge even if the checkpoint fails, because that may free enough disk
+  // space for the next attempt.
   Status status = checkpointer_.Checkpoint(rule, LowDiskPolicy::kDeletePrevious);
   if (!garbage_.empty()) status.Update(PurgeStore());
   VECTRON_RETURN_IF_ERROR(CheckActive());
@@ -52,15 +53,16 @@ Status Compaction::Begin() {
   VECTRON_RETURN_IF_ERROR(CheckActive());
   VECTRON_RETURN_IF_ERROR(state_->failure);
   VECTRON_RETURN_IF_ERROR(state_->CheckServeable());
-  index_ = state_->applied();
+  log_index_ = state_->applied();
   garbage_ = state_->store_state.garbage;
   store_sequence_ = state_->store->database().LatestSequence();
   const std::shared_ptr<PayloadIndexes> payload_indexes = state_->GetPayloadIndexes();
   if (payload_indexes == nullptr) return OkStatus();
   // Renew the payload indexes' store snapshot, which an idle shard would hold indefinitely.
-  payload_indexes->EndWrites(index_);
-  // Payload indexes shrink only when rebuilt, which delays filtered reads. Apply rebuilds them once
-  // they are mostly garbage. Under memory pressure, do so earlier.
+  payload_indexes->EndWrites(log_index_);
+  // Payload indexes shrink only when rebuilt, which delays filtered reads. The apply path rebuilds
+  // them once they are mostly garbage. Under memory pressure, drop them here to rebuild them
+  // earlier.
   if (memory_ != nullptr && memory_->Pressure() != MemoryPressure::kNormal &&
       garbage_.vector_count >= state_->point_count / 16) {
     MutexLock indexes_lock(state_->payload_indexes_mutex);
@@ -78,7 +80,7 @@ Status Compaction::PurgeIndex() {
   }
   while (!state_->index->PurgeDeleted(*index_snapshot)) {
     VECTRON_RETURN_IF_ERROR(CheckActive());
-    if (!DoIndexWork(kBatchCount)) SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
+    if (!DoIndexWork(kRelocationBatchSize)) SleepUntil(SystemClock().Now() + kCompactionPollPeriod);
   }
   return OkStatus();
 }
@@ -90,9 +92,9 @@ Status Compaction::DefragmentIndex(size_t vector) {
     VECTRON_RETURN_IF_ERROR(CheckActive());  // the ids of a removed vector may have been freed
     ids = state_->index->FragmentedPoints(vector);
   }
-  for (size_t first = 0; first < ids.size(); first += kBatchCount) {
+  for (size_t first = 0; first < ids.size(); first += kRelocationBatchSize) {
     VECTRON_RETURN_IF_ERROR(CheckActive());
-    const size_t count = std::min(kBatchCount, ids.size() - first);
+    const size_t count = std::min(kRelocationBatchSize, ids.size() - first);
     VECTRON_RETURN_IF_ERROR(Relocate(vector, std::span(ids).subspan(first, count)));
     // Link as many vectors as were moved, because unindexed vectors slow down searches and writes.
     DoIndexWork(count);

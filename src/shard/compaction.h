@@ -28,8 +28,8 @@ class Compaction {
   // snapshot replaces the state.
   Status Run();
   // The last log entry covered, valid after Run. The shard is durable at least up to this index.
-  LogIndex index() const { return index_; }
-  // Subtracts what was removed from Shard::garbage().
+  LogIndex index() const { return log_index_; }
+  // Subtracts the purged garbage from the counters in Shard::garbage().
   Status Commit();
 
  private:
@@ -52,7 +52,7 @@ class Compaction {
   const std::shared_ptr<ShardState> state_;
   std::atomic<bool>* const cancelled_;
   // Captured by Begin.
-  LogIndex index_;
+  LogIndex log_index_;
   uint64_t store_sequence_ = 0;
   Garbage garbage_;
 };

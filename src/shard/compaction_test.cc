@@ -138,7 +138,7 @@ TEST_F(CompactionTest, LosesNothingIfItFailsAfterDeletingTheCheckpointForSpace) 
   EXPECT_TRUE(shard_->garbage().empty());
 }
 
-TEST_F(CompactionTest, OtherCheckpointsNeitherDeleteThePreviousOneNorFillTheDisk) {
+TEST_F(CompactionTest, RegularCheckpointFailsOnFullDiskAndKeepsPreviousOne) {
   Start();
   Fill(300);
   MakeDurable();
@@ -167,11 +167,11 @@ TEST_F(RestoreUnderMemoryLimitTest, FreesTheOldIndexFirstAndFailsIfThatIsNotEnou
   Fill(100);
   const std::string snapshot = dir_.Join("snapshot");
   ASSERT_TRUE(shard_->SaveSnapshot(snapshot).ok());
-  for (const bool has_enough_space : {false, true}) {
+  for (const bool has_enough_memory : {false, true}) {
     constexpr uint64_t kLimit = 1 << 30;
     MemoryLimit memory(kLimit, [&] {
       const ShardStats stats = shard_->Stats();
-      return has_enough_space && stats.indexed_vector_count + stats.unindexed_vector_count == 0
+      return has_enough_memory && stats.indexed_vector_count + stats.unindexed_vector_count == 0
                  ? 0
                  : kLimit;
     });
@@ -180,8 +180,8 @@ TEST_F(RestoreUnderMemoryLimitTest, FreesTheOldIndexFirstAndFailsIfThatIsNotEnou
     Kill();
     shard_ = Shard::Open(options_, environment).value();
     EXPECT_EQ(ReasonOf(shard_->RestoreSnapshot(snapshot)),
-              has_enough_space ? Reason::kNone : Reason::kMemoryFull);
-    EXPECT_EQ(shard_->Serveable(), has_enough_space);
+              has_enough_memory ? Reason::kNone : Reason::kMemoryFull);
+    EXPECT_EQ(shard_->Serveable(), has_enough_memory);
     Kill();
     Start();
     ExpectEqualToModel();

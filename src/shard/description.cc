@@ -23,7 +23,8 @@ StatusOr<pb::ShardDescription> Parse(std::string_view bytes) {
 // Stored in place of the `added_version` of an orphaned vector.
 constexpr uint64_t kOrphanedVersion = UINT64_MAX;
 
-// Sparse, because an empty sparse index is cheap. No real vector can have this name.
+// Returns the placeholder for a vacant slot. It is sparse, because an empty sparse index is cheap.
+// No real vector can have this name.
 VectorConfig VacantConfig() {
   return {.name = "/", .metric = Metric::kDot, .kind = VectorKind::kSparse};
 }
@@ -137,8 +138,8 @@ bool IsOrphaned(const VectorConfig& vector) { return vector.added_version == kOr
 
 Description WithDesiredVectors(Description current, const std::vector<VectorConfig>& desired,
                                uint64_t applied_version, uint64_t desired_version, uint64_t index) {
-  // A vector is known to be removed only if the catalog that listed it no longer does. A recovered
-  // catalog may predate its addition.
+  // After an unsafe placement recovery, a vector that is missing from `desired` was not necessarily
+  // removed: the recovered catalog may be older than the vector.
   const bool was_recovered =
       desired_version / kRecoveryVersionGap != applied_version / kRecoveryVersionGap;
   std::vector<VectorConfig>& vectors = current.vectors;
@@ -148,18 +149,20 @@ Description WithDesiredVectors(Description current, const std::vector<VectorConf
   for (size_t number = 0; number < vectors.size(); ++number) {
     if (slots[number].is_vacant || slots[number].since == index) continue;
     VectorConfig& existing = vectors[number];
-    const VectorConfig* const listed = FindVectorByName(desired, existing.name);
-    const bool is_same_space = listed != nullptr && IsSameVectorSpace(*listed, existing);
+    const VectorConfig* const desired_config = FindVectorByName(desired, existing.name);
+    const bool is_same_space =
+        desired_config != nullptr && IsSameVectorSpace(*desired_config, existing);
     // A replica that was created from a recent map already has the vector that was added.
-    const bool is_added = listed != nullptr && listed->added_version > applied_version &&
-                          listed->added_version != existing.added_version;
+    const bool is_added = desired_config != nullptr &&
+                          desired_config->added_version > applied_version &&
+                          desired_config->added_version != existing.added_version;
     if (IsOrphaned(existing)) {
       if (!is_same_space && !is_added) continue;
     } else if (is_same_space && (!is_added || was_recovered)) {
       continue;
     }
     if (IsOrphaned(existing) && is_same_space) {
-      existing.added_version = listed->added_version;
+      existing.added_version = desired_config->added_version;
     } else if (was_recovered && !is_added) {
       existing.added_version = kOrphanedVersion;
     } else {
@@ -188,8 +191,8 @@ bool HasExactVectors(const Description& description, const std::vector<VectorCon
   for (size_t number = 0; number < description.vectors.size(); ++number) {
     if (!description.slots.empty() && description.slots[number].is_vacant) continue;
     const VectorConfig& existing = description.vectors[number];
-    const VectorConfig* const listed = FindVectorByName(vectors, existing.name);
-    if (listed != nullptr && IsSameVectorSpace(*listed, existing)) {
+    const VectorConfig* const desired_config = FindVectorByName(vectors, existing.name);
+    if (desired_config != nullptr && IsSameVectorSpace(*desired_config, existing)) {
       ++count;
     } else if (!IsOrphaned(existing)) {
       return false;
@@ -206,7 +209,8 @@ bool HasSameVectors(const Description& a, const Description& b) {
                                           b.vectors.end(), is_same);
 }
 
-StatusOr<Description> CompleteDescription(std::string_view stored, const Description& reference) {
+StatusOr<Description> DecodeLegacyDescription(std::string_view stored,
+                                              const Description& reference) {
   VECTRON_ASSIGN_OR_RETURN(const pb::ShardDescription message, Parse(stored));
   Description description = reference;
   description.vectors.clear();

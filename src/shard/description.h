@@ -43,8 +43,8 @@ void EncodeDesiredVectors(const std::vector<VectorConfig>& vectors,
 StatusOr<std::vector<VectorConfig>> DecodeDesiredVectors(
     const vectron::internal::DesiredVectors& message);
 
-// Returns true for a vector of a shard that a recovered catalog does not list. The shard keeps its
-// values until the vector is added again.
+// Returns true if the shard has this vector but the catalog lost it in an unsafe placement
+// recovery. The shard keeps its values until the vector is added again.
 bool IsOrphaned(const VectorConfig& vector);
 
 // Returns `current` after the log entry at `index` adds and removes vectors to match `desired`, the
@@ -62,6 +62,7 @@ bool HasSameVectors(const Description& a, const Description& b);
 
 // Decodes a legacy description, which has only vector names, dimensions and metrics, and fills in
 // the rest from `reference`. Returns INCOMPATIBLE_FORMAT if the vectors do not match.
-StatusOr<Description> CompleteDescription(std::string_view stored, const Description& reference);
+StatusOr<Description> DecodeLegacyDescription(std::string_view stored,
+                                              const Description& reference);
 
 }  // namespace vectron::shard

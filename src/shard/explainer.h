@@ -16,7 +16,7 @@ class Explainer {
  public:
   Explainer(const Clock& clock, SearchExplanation* explanation)
       : clock_(clock), explanation_(explanation) {
-    if (explanation_ != nullptr) begin_ = clock_.Now();
+    if (explanation_ != nullptr) phase_start_ = clock_.Now();
   }
 
   // Adds the time since the previous phase ended to phase `name`. A phase may repeat.
@@ -24,8 +24,8 @@ class Explainer {
     if (explanation_ == nullptr) return;
     const TimePoint now = clock_.Now();
     const auto us = static_cast<uint64_t>(
-        std::chrono::duration_cast<std::chrono::microseconds>(now - begin_).count());
-    begin_ = now;
+        std::chrono::duration_cast<std::chrono::microseconds>(now - phase_start_).count());
+    phase_start_ = now;
     auto& phases = explanation_->phases_us;
     const auto it = std::find_if(phases.begin(), phases.end(),
                                  [name](const auto& phase) { return phase.first == name; });
@@ -40,7 +40,7 @@ class Explainer {
   void SetPlan(const char* plan) {
     if (explanation_ != nullptr) explanation_->plan = plan;
   }
-  void SetMatching(uint64_t count) {
+  void SetMatchingCount(uint64_t count) {
     if (explanation_ == nullptr) return;
     explanation_->matching_count = count;
     if (count == 0) explanation_->plan = "no_matches";
@@ -49,7 +49,7 @@ class Explainer {
  private:
   const Clock& clock_;
   SearchExplanation* const explanation_;
-  TimePoint begin_;
+  TimePoint phase_start_;
 };
 
 }  // namespace vectron::shard

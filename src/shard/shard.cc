@@ -405,7 +405,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
     }
     if (!command.op.has_value()) {
       command.fence.has_value() ? stage->RaiseFence(*command.fence) : stage->Mark(entry.index);
-      results.emplace_back(EncodeOutcome(0));
+      results.emplace_back(EncodeWriteResult(0));
       continue;
     }
     // Id sets are read from the store, not from the stage, so each id set change needs a batch of

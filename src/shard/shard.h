@@ -79,7 +79,7 @@ class Shard : public consensus::StateMachine {
   // --- consensus::StateMachine ---
   LogIndex AppliedIndex() const override;
   LogIndex DurableIndex() const override;
-  // Results are encoded with EncodeOutcome (shard/command.h). On DISK_FULL, the entries after
+  // Results are encoded with EncodeWriteResult (shard/command.h). On DISK_FULL, the entries after
   // AppliedIndex() had no effect. The caller may retry with the same entries once there is free
   // space, and then also receives the results of the entries that were already applied.
   StatusOr<std::vector<consensus::ApplyResult>> Apply(

@@ -150,13 +150,13 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
     VECTRON_ASSIGN_OR_RETURN(selected,
                              payload_indexes.Select(filter_context->filter, *filter_context->view));
-    explainer->SetMatching(selected.cardinality());
+    explainer->SetMatchingCount(selected.cardinality());
     explainer->EndPhase("filter");
     if (selected.isEmpty()) return std::vector<ScoredRecord>();
     options.filter_count = selected.cardinality();
     slots = payload_indexes.SlotsOf(selected, number);
   } else {
-    explainer->SetMatching(state.point_count.load(std::memory_order_relaxed));
+    explainer->SetMatchingCount(state.point_count.load(std::memory_order_relaxed));
   }
   const uint64_t matching_count =
       options.filter_count.value_or(state.point_count.load(std::memory_order_relaxed));
@@ -376,7 +376,7 @@ StatusOr<ScrollPage> ShardReader::Scroll(const ScrollQuery& query, const Select&
     explainer.SetPlan("order_by_id");
     if (filter_context != nullptr)
       return ScrollFiltered(state, query, *filter_context, select, limits, &explainer);
-    explainer.SetMatching(state.point_count.load(std::memory_order_relaxed));
+    explainer.SetMatchingCount(state.point_count.load(std::memory_order_relaxed));
     return ScrollIn(state, query, select, limits);
   };
   const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
@@ -421,7 +421,7 @@ StatusOr<ScrollPage> ShardReader::ScrollFiltered(const ShardState& state, const 
   VECTRON_ASSIGN_OR_RETURN(
       const PayloadIndexes::VersionSet selected,
       filter_context.payload_indexes->Select(filter_context.filter, *filter_context.view));
-  explainer->SetMatching(selected.cardinality());
+  explainer->SetMatchingCount(selected.cardinality());
   explainer->EndPhase("filter");
   const size_t limit =
       std::min<size_t>(query.limit, limits.page_memory_bytes_max / sizeof(Record) + 1);
@@ -468,7 +468,7 @@ StatusOr<ScrollPage> ShardReader::ScrollOrdered(const ScrollQuery& query, const 
     const PayloadIndexes::ReadView& view = *filter_context->view;
     VECTRON_ASSIGN_OR_RETURN(const PayloadIndexes::VersionSet selected,
                              payload_indexes.Select(filter_context->filter, view));
-    explainer->SetMatching(selected.cardinality());
+    explainer->SetMatchingCount(selected.cardinality());
     explainer->EndPhase("filter");
     MemoryCharge memory;
     VECTRON_RETURN_IF_ERROR(memory.Add(std::min<uint64_t>(query.limit, selected.cardinality()) *

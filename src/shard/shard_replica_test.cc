@@ -125,7 +125,7 @@ TEST_F(ShardReplicaTest, WriteWithWrongRangeVersionHasNoEffect) {
   EXPECT_EQ(ReasonOf((*applied)[1].status()), Reason::kUnavailable);
   // The rerouted write reuses the sequence number and is applied exactly once.
   ASSERT_TRUE((*applied)[2].ok()) << (*applied)[2].status();
-  EXPECT_EQ(*DecodeOutcome(*(*applied)[3]), 1u);
+  EXPECT_EQ(*DecodeWriteResult(*(*applied)[3]), 1u);
   EXPECT_EQ(shard_->Get(std::vector<PointId>{PointId(1)}, {})->front().version, 3u);
   EXPECT_EQ(shard_->CheckRoute(3), OkStatus());
   EXPECT_EQ(ReasonOf(shard_->CheckRoute(2)), Reason::kStaleEpoch);

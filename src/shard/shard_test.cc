@@ -357,7 +357,7 @@ TEST_F(ShardTest, RetryIsAppliedOnceAcrossRestart) {
   log_.push_back({session, EncodeCommand(op)});
   auto replayed = ApplyLog(3, 3);
   ASSERT_TRUE(replayed.ok());
-  EXPECT_EQ(*DecodeOutcome(*replayed->front()), 1u);
+  EXPECT_EQ(*DecodeWriteResult(*replayed->front()), 1u);
   EXPECT_EQ(shard_->Stats().point_count, 0u);
 
   MakeDurable();
@@ -365,7 +365,7 @@ TEST_F(ShardTest, RetryIsAppliedOnceAcrossRestart) {
   Start();
   log_.push_back({{.session = 77, .sequence = 2}, EncodeCommand(DeletePoints{{PointId(1)}})});
   replayed = ApplyLog(4, 4);
-  EXPECT_EQ(*DecodeOutcome(*replayed->front()), 1u);
+  EXPECT_EQ(*DecodeWriteResult(*replayed->front()), 1u);
   ExpectEqualToModel();
 }
 
@@ -513,7 +513,7 @@ TEST_F(ShardTest, NotAfterSkipsPointsWrittenLater) {
     log_.push_back({{}, EncodeCommand(op, {.not_after = read_at})});
     const auto applied = ApplyLog(last().value(), last().value());
     EXPECT_TRUE(applied.ok() && applied->front().ok());
-    return *DecodeOutcome(*applied->front());
+    return *DecodeWriteResult(*applied->front());
   };
   EXPECT_EQ(write(SetPayload{ids, R"({"seen":1})"}), 1u);
   EXPECT_EQ(shard_->Get(ids, kAll)->at(0).payload.find("seen") == std::string::npos, false);

@@ -142,7 +142,7 @@ StatusOr<DescriptionPtr> Store::ReadDescription(uint64_t format, const Options& 
     if (!stored.has_value()) return Corruption("the shard's vector schema is missing");
     VECTRON_CHECK(options.description != nullptr);
     VECTRON_ASSIGN_OR_RETURN(Description description,
-                             CompleteDescription(*stored, *options.description));
+                             DecodeLegacyDescription(*stored, *options.description));
     return std::make_shared<const Description>(std::move(description));
   }
   if (!stored.has_value()) return DescriptionPtr();

@@ -112,9 +112,9 @@ TEST_F(WriteBudgetTest, ApplyYieldsBetweenExpensiveEntriesAndKeepsTheirResults) 
     EXPECT_EQ(shard_->AppliedIndex(), LogIndex(applied));
   }
   const auto results = ApplyLog(2, 4).value();
-  EXPECT_EQ(results.at(0).value(), EncodeOutcome(1));
+  EXPECT_EQ(results.at(0).value(), EncodeWriteResult(1));
   EXPECT_EQ(ReasonOf(results.at(1).status()), Reason::kLimitExceeded);
-  EXPECT_EQ(results.at(2).value(), EncodeOutcome(1));
+  EXPECT_EQ(results.at(2).value(), EncodeWriteResult(1));
 }
 
 TEST_F(WriteBudgetTest, EntriesWithoutABudgetAreUnlimited) {

@@ -318,7 +318,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
     staged.vectors = std::move(point.vectors);
     ++changed_count;
   }
-  *result = EncodeOutcome(changed_count);
+  *result = EncodeWriteResult(changed_count);
   return OkStatus();
 }
 
@@ -393,7 +393,7 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_p
     return OkStatus();
   };
   VECTRON_RETURN_IF_ERROR(VisitRecords(selected_positions, write));
-  *result = EncodeOutcome(selected_positions.size());
+  *result = EncodeWriteResult(selected_positions.size());
   return OkStatus();
 }
 
@@ -453,7 +453,7 @@ Status WriteStage::ApplyOp(LogIndex, DeletePoints op, Result* result) {
     Remove(points_[position]);
     ++deleted_count;
   }
-  *result = EncodeOutcome(deleted_count);
+  *result = EncodeWriteResult(deleted_count);
   return OkStatus();
 }
 
@@ -531,7 +531,7 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
   if (rejection.ok()) {
     VECTRON_RETURN_IF_ERROR(visited);
     batch_.DropSavePoint();
-    *result = EncodeOutcome(changed_count);
+    *result = EncodeWriteResult(changed_count);
     return OkStatus();
   }
   batch_.RollBackToSavePoint();

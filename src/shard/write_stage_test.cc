@@ -105,7 +105,7 @@ TEST_F(WriteStageTest, OldLogEntriesReplayWithOldFilterSemantics) {
   log_.push_back({{}, old.SerializeAsString()});
   const auto applied = ApplyLog(last().value(), last().value());
   ASSERT_TRUE(applied.ok()) << applied.status();
-  EXPECT_EQ(*DecodeOutcome(*applied->front()), 1u);
+  EXPECT_EQ(*DecodeWriteResult(*applied->front()), 1u);
 }
 
 TEST_F(WriteStageTest, EntryLimitsTotalSizeOfChangedPayloads) {
@@ -294,7 +294,7 @@ TEST_F(WriteStageTest, DiskFullBetweenBatchesLosesNoResults) {
   const auto applied = ApplyLog(first, last().value());
   ASSERT_TRUE(applied.ok()) << applied.status();
   ASSERT_EQ(applied->size(), 6u);
-  for (uint64_t i = 0; i < 6; ++i) EXPECT_EQ(*DecodeOutcome(*(*applied)[i]), 40 + i);
+  for (uint64_t i = 0; i < 6; ++i) EXPECT_EQ(*DecodeWriteResult(*(*applied)[i]), 40 + i);
   ExpectEqualToModel();
 }
 

@@ -343,7 +343,7 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
               self->TranslateGroupError(applied.status(), call->hosted->info.id));
         }
         self->environment_.index_threads->Notify();
-        const StatusOr<uint64_t> changed = shard::DecodeOutcome(applied->result);
+        const StatusOr<uint64_t> changed = shard::DecodeWriteResult(applied->result);
         if (!changed.ok()) return call->responder(changed.status());
         call->responder(WriteResult{applied->index, *changed});
       });

@@ -145,7 +145,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
     if (header.not_after != 0) SkipNewerPoints(header.not_after, &*decoded->op);
     const StatusOr<uint64_t> changed_count = model_.Apply(index, *decoded->op);
     if (!changed_count.ok()) return changed_count.status();
-    return EncodeOutcome(*changed_count);
+    return EncodeWriteResult(*changed_count);
   }
 
   // A rerouted write reuses its sequence number, so routing errors are not cached for

@@ -12,8 +12,8 @@
 namespace vectron::shard {
 namespace {
 
-// Maximum number of analyzers per column. Several occur only if an index is recreated with
-// different options.
+// Maximum number of analyzers per column. A column has more than one only if an index is recreated
+// with different options.
 constexpr size_t kAnalyzersMax = 4;
 
 // Adds the versions whose values are in `range` to `found`.
@@ -84,7 +84,7 @@ bool Column::AddString(std::string_view text, uint32_t number, GrowthGuard* guar
     it = strings_.try_emplace(std::string(text)).first;
     string_bytes_ += text.size();
     strings_in_order_.push_back(&*it);
-    for (TextPostings& postings : texts_) {
+    for (TextPostings& postings : text_postings_) {
       if (!postings.Add(text, guard)) return false;
     }
   }
@@ -98,14 +98,14 @@ bool Column::AddString(std::string_view text, uint32_t number, GrowthGuard* guar
 
 void Column::AddPostings(std::shared_ptr<const TextAnalyzer> analyzer) {
   VECTRON_CHECK(strings_.empty());
-  if (texts_.size() == kAnalyzersMax) texts_.erase(texts_.begin());
-  texts_.emplace_back(std::move(analyzer));
+  if (text_postings_.size() == kAnalyzersMax) text_postings_.erase(text_postings_.begin());
+  text_postings_.emplace_back(std::move(analyzer));
 }
 
 const TextPostings* Column::PostingsFor(const MatchText& match) const {
-  const auto it = std::find_if(texts_.begin(), texts_.end(),
+  const auto it = std::find_if(text_postings_.begin(), text_postings_.end(),
                                [&](const TextPostings& postings) { return postings.IsFor(match); });
-  return it == texts_.end() ? nullptr : &*it;
+  return it == text_postings_.end() ? nullptr : &*it;
 }
 
 bool Column::CanFind(const FieldCondition& condition) const {
@@ -137,52 +137,52 @@ Column::VersionSet Column::Find(const FieldCondition& condition, const VersionSe
     return *condition.is_empty ? all - non_empty : non_empty;
   }
   if (condition.is_null.has_value()) return *condition.is_null ? nulls_ : all - nulls_;
-  Found found;
+  MatchedVersions found;
   for (const ValuePredicate& test : condition.predicates) {
-    std::visit([&](const auto& one) { FindBy(one, &found); }, test);
+    std::visit([&](const auto& predicate) { FindBy(predicate, &found); }, test);
   }
   if (!found.unsorted.empty() && ChargeWork(found.unsorted.size() * work::kStep))
-    found.numbers |= MakeVersionSet(std::move(found.unsorted));
-  return std::move(found.numbers);
+    found.bitmap |= MakeVersionSet(std::move(found.unsorted));
+  return std::move(found.bitmap);
 }
 
-void Column::FindBy(const MatchValues& match, Found* found) const {
+void Column::FindBy(const MatchValues& match, MatchedVersions* found) const {
   if (match.kind == MatchValues::Kind::kExcept) return FindExcept(match, found);
   for (const std::string& text : match.strings) {
     if (!ChargeWork(work::kLookup)) return;
     const auto entry = strings_.find(text);
-    if (entry != strings_.end()) found->numbers |= entry->second;
+    if (entry != strings_.end()) found->bitmap |= entry->second;
     if (!match.compares_uuids) continue;
     const auto variants = uuid_variants_.find(text);
-    if (variants != uuid_variants_.end()) found->numbers |= variants->second;
+    if (variants != uuid_variants_.end()) found->bitmap |= variants->second;
   }
   for (const ExactNumber value : match.integers) {
     if (!ChargeWork(work::kLookup)) return;
     if (value > INT64_MAX) {
-      AddEqual(large_integers_, static_cast<uint64_t>(value), &found->numbers);
+      AddEqual(large_integers_, static_cast<uint64_t>(value), &found->bitmap);
     } else {
-      AddEqual(integers_, static_cast<int64_t>(value), &found->numbers);
+      AddEqual(integers_, static_cast<int64_t>(value), &found->bitmap);
     }
   }
-  if (match.boolean.has_value()) found->numbers |= boolean_versions(*match.boolean);
+  if (match.boolean.has_value()) found->bitmap |= boolean_versions(*match.boolean);
 }
 
-void Column::FindExcept(const MatchValues& match, Found* found) const {
+void Column::FindExcept(const MatchValues& match, MatchedVersions* found) const {
   for (const auto& [text, versions] : strings_) {
     if (!ChargeWork(work::kLookup)) return;
-    if (!match.HasString(text)) found->numbers |= versions;
+    if (!match.HasString(text)) found->bitmap |= versions;
   }
-  const auto take_unlisted = [&](auto value, uint32_t number) {
+  const auto add_unless_excluded = [&](auto value, uint32_t number) {
     if (!match.HasInteger(static_cast<ExactNumber>(value))) found->unsorted.push_back(number);
     return ChargeWork(work::kLookup);
   };
-  integers_.Ascend(INT64_MIN, take_unlisted);
-  large_integers_.Ascend(0, take_unlisted);
+  integers_.Ascend(INT64_MIN, add_unless_excluded);
+  large_integers_.Ascend(0, add_unless_excluded);
   doubles_.Ascend(-HUGE_VAL, [&](double value, uint32_t number) {
     if (!IsIntegral(value)) found->unsorted.push_back(number);
     return ChargeWork(work::kLookup);
   });
-  found->numbers |= booleans_[0] | booleans_[1] | other_values_;
+  found->bitmap |= booleans_[0] | booleans_[1] | other_values_;
 }
 
 Column::VersionSet Column::WithStrings(const ::Roaring& strings) const {
@@ -195,7 +195,7 @@ Column::VersionSet Column::WithStrings(const ::Roaring& strings) const {
   return MakeVersionSet(std::move(version_numbers));
 }
 
-void Column::FindBy(const MatchText& match, Found* found) const {
+void Column::FindBy(const MatchText& match, MatchedVersions* found) const {
   const auto verify = [&](const String& string) {
     if (!HasSequence(match, string.first)) return;
     found->unsorted.insert(found->unsorted.end(), string.second.begin(), string.second.end());
@@ -215,24 +215,24 @@ void Column::FindBy(const MatchText& match, Found* found) const {
       verify(*strings_in_order_[index]);
     }
   } else if (match.kind == MatchText::Kind::kAny || !has_multiple_strings_) {
-    found->numbers |= WithStrings(postings->Find(match));
+    found->bitmap |= WithStrings(postings->Find(match));
   } else if (!match.tokens.empty()) {
     // The tokens may be in different strings of a point, so intersect points rather than strings.
-    VersionSet with_all = WithStrings(postings->FindToken(match.tokens[0]));
-    for (size_t i = 1; i < match.tokens.size() && !with_all.isEmpty(); ++i) {
-      with_all &= WithStrings(postings->FindToken(match.tokens[i]));
+    VersionSet with_all_tokens = WithStrings(postings->FindToken(match.tokens[0]));
+    for (size_t i = 1; i < match.tokens.size() && !with_all_tokens.isEmpty(); ++i) {
+      with_all_tokens &= WithStrings(postings->FindToken(match.tokens[i]));
     }
-    found->numbers |= with_all;
+    found->bitmap |= with_all_tokens;
   }
 }
 
-void Column::FindBy(const NumberRange& range, Found* found) const {
-  AddRange(integers_, range, &found->numbers);
-  AddRange(large_integers_, range, &found->numbers);
-  AddRange(doubles_, range, &found->numbers);
+void Column::FindBy(const NumberRange& range, MatchedVersions* found) const {
+  AddRange(integers_, range, &found->bitmap);
+  AddRange(large_integers_, range, &found->bitmap);
+  AddRange(doubles_, range, &found->bitmap);
 }
 
-void Column::FindBy(const TimeRange& range, Found* found) const {
+void Column::FindBy(const TimeRange& range, MatchedVersions* found) const {
   constexpr int64_t kMin = std::numeric_limits<int64_t>::min();
   constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
   const Bounds<int64_t>& bounds = range.bounds;
@@ -240,7 +240,7 @@ void Column::FindBy(const TimeRange& range, Found* found) const {
       std::max(bounds.gte.value_or(kMin), bounds.gt.value_or(kMin)),
       std::min(bounds.lte.value_or(kMax), bounds.lt.value_or(kMax)),
       [&](int64_t time) { return bounds.Contains(time); }, [] { return ChargeWork(work::kRecord); },
-      &found->numbers);
+      &found->bitmap);
 }
 
 }  // namespace vectron::shard

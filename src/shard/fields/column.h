@@ -38,7 +38,8 @@ class Column {
   // rejects the growth; the column is then incomplete and must be discarded.
   [[nodiscard]] bool Add(PayloadValue payload, const PayloadPath& path, uint32_t number,
                          GrowthGuard* guard);
-  // Returns true if the column has the text postings that the condition needs. Required by Find.
+  // Returns true if the column has the text postings that the condition needs. This is a
+  // precondition of Find.
   bool CanFind(const FieldCondition& condition) const;
   // Returns the versions in `all` that match the condition, and possibly versions outside `all`.
   // Returns a partial result if this thread's budget runs out.
@@ -47,7 +48,7 @@ class Column {
   // Adds a full-text index that uses `analyzer`. The column must be empty. Only the most recent few
   // analyzers are kept.
   void AddPostings(std::shared_ptr<const TextAnalyzer> analyzer);
-  const std::vector<TextPostings>& postings() const { return texts_; }
+  const std::vector<TextPostings>& postings() const { return text_postings_; }
   const TextPostings* PostingsFor(const MatchText& match) const;
 
   const Strings& strings() const { return strings_; }
@@ -78,26 +79,27 @@ class Column {
   // Returns the versions that have any of `strings`, which are indexes into strings_in_order_.
   VersionSet WithStrings(const ::Roaring& strings) const;
 
-  // Accumulates matches, in whichever form is cheaper for the predicate.
-  struct Found {
-    VersionSet numbers;
+  // Accumulates matching versions. Each predicate adds to the bitmap or to the unsorted list,
+  // whichever is cheaper.
+  struct MatchedVersions {
+    VersionSet bitmap;
     std::vector<uint32_t> unsorted;
   };
-  void FindBy(const MatchValues& match, Found* found) const;
-  void FindExcept(const MatchValues& match, Found* found) const;
-  void FindBy(const MatchText& match, Found* found) const;
-  void FindBy(const NumberRange& range, Found* found) const;
-  void FindBy(const TimeRange& range, Found* found) const;
+  void FindBy(const MatchValues& match, MatchedVersions* found) const;
+  void FindExcept(const MatchValues& match, MatchedVersions* found) const;
+  void FindBy(const MatchText& match, MatchedVersions* found) const;
+  void FindBy(const NumberRange& range, MatchedVersions* found) const;
+  void FindBy(const TimeRange& range, MatchedVersions* found) const;
   template <typename Area>
-  void FindBy(const Area& area, Found* found) const {
-    locations_.Find(area, &found->listed);
+  void FindBy(const Area& area, MatchedVersions* found) const {
+    locations_.Find(area, &found->unsorted);
   }
 
   Strings strings_;
   size_t string_bytes_ = 0;
   std::vector<const String*> strings_in_order_;
-  std::vector<TextPostings> texts_;    // One per analyzer, each covering all strings.
-  bool has_multiple_strings_ = false;  // True if any version has more than one string.
+  std::vector<TextPostings> text_postings_;  // One per analyzer, each covering all strings.
+  bool has_multiple_strings_ = false;        // True if any version has more than one string.
   StringMap<VersionSet> uuid_variants_;
   // A number such as 2.0 is stored twice: it matches as an integer and is returned as a double.
   OrderedValues<int64_t> integers_;

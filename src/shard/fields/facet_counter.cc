@@ -13,7 +13,7 @@
 
 namespace vectron::shard {
 
-bool FacetCounter::IsBefore(const ValueCount& a, const ValueCount& b) {
+bool FacetCounter::IsMoreFrequent(const ValueCount& a, const ValueCount& b) {
   return a.second != b.second ? a.second > b.second : a.first < b.first;
 }
 
@@ -30,8 +30,8 @@ Status FacetCounter::Add(const Value& value, uint64_t count) {
   if (is_full && count < top_counts_.front().second) return OkStatus();
   ValueCount value_count(AggregationValue(value), count);
   if (is_full) {
-    if (!IsBefore(value_count, top_counts_.front())) return OkStatus();
-    std::pop_heap(top_counts_.begin(), top_counts_.end(), IsBefore);
+    if (!IsMoreFrequent(value_count, top_counts_.front())) return OkStatus();
+    std::pop_heap(top_counts_.begin(), top_counts_.end(), IsMoreFrequent);
     bytes_ -= BytesOf(top_counts_.back());
     top_counts_.pop_back();
   }
@@ -43,7 +43,7 @@ Status FacetCounter::Add(const Value& value, uint64_t count) {
                                  bytes_max_));
   }
   top_counts_.push_back(std::move(value_count));
-  if (limit_ != 0) std::push_heap(top_counts_.begin(), top_counts_.end(), IsBefore);
+  if (limit_ != 0) std::push_heap(top_counts_.begin(), top_counts_.end(), IsMoreFrequent);
   return OkStatus();
 }
 
@@ -69,14 +69,14 @@ Status FacetCounter::CountIntegers(const OrderedValues<Integer>& values,
                                    const Column::VersionSet& selected) {
   Integer value = 0;
   uint64_t count = 0;
-  Status added;
+  Status status;
   values.Ascend(std::numeric_limits<Integer>::min(), [&](Integer next, uint32_t number) {
-    if (next != value) added = Add(value, std::exchange(count, 0));
+    if (next != value) status = Add(value, std::exchange(count, 0));
     value = next;
     if (selected.contains(number)) ++count;
-    return added.ok() && ChargeWork(work::kLookup);
+    return status.ok() && ChargeWork(work::kLookup);
   });
-  VECTRON_RETURN_IF_ERROR(added);
+  VECTRON_RETURN_IF_ERROR(status);
   VECTRON_RETURN_IF_ERROR(CheckBudget());
   return Add(value, count);
 }
@@ -93,7 +93,7 @@ Status FacetCounter::Count(const Column& column, const Column::VersionSet& selec
 }
 
 std::vector<FacetCounter::ValueCount> FacetCounter::Take() {
-  std::sort(top_counts_.begin(), top_counts_.end(), IsBefore);
+  std::sort(top_counts_.begin(), top_counts_.end(), IsMoreFrequent);
   return std::move(top_counts_);
 }
 

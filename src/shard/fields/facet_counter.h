@@ -31,7 +31,7 @@ class FacetCounter {
   std::vector<ValueCount> Take();
 
  private:
-  static bool IsBefore(const ValueCount& a, const ValueCount& b);
+  static bool IsMoreFrequent(const ValueCount& a, const ValueCount& b);
   static size_t BytesOf(const ValueCount& value_count);
 
   template <typename Value>

@@ -275,7 +275,7 @@ Status StageIdSetChange(const storage::Database& database, LogIndex index, Chang
   Status rejection;
   VECTRON_ASSIGN_OR_RETURN(const uint64_t changed_count,
                            Stage(database, index, batch, hash).Run(change, &rejection));
-  *result = rejection.ok() ? consensus::ApplyResult(EncodeOutcome(changed_count)) : rejection;
+  *result = rejection.ok() ? consensus::ApplyResult(EncodeWriteResult(changed_count)) : rejection;
   return OkStatus();
 }
 

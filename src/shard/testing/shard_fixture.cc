@@ -271,7 +271,7 @@ StatusOr<uint64_t> ShardFixture::Write(const WriteOp& op, const WriteSession& se
   auto applied = ApplyLog(last().value(), last().value());
   if (!applied.ok()) return applied.status();
   if (!applied->front().ok()) return applied->front().status();
-  return DecodeOutcome(*applied->front());
+  return DecodeWriteResult(*applied->front());
 }
 
 std::vector<StatusOr<uint64_t>> ShardFixture::WriteInOneBatch(const std::vector<WriteOp>& ops) {
@@ -286,7 +286,7 @@ std::vector<StatusOr<uint64_t>> ShardFixture::WriteInOneBatch(const std::vector<
   if (!applied.ok()) return outcomes;
   for (const consensus::ApplyResult& result : *applied) {
     if (result.ok()) {
-      outcomes.push_back(DecodeOutcome(*result));
+      outcomes.push_back(DecodeWriteResult(*result));
     } else {
       outcomes.push_back(result.status());
     }
