@@ -124,16 +124,17 @@ class Shard : public consensus::StateMachine {
                                         const ReadLimits& limits = {}) const;
   ShardStats Stats() const;
 
-  // Get and Scroll reflect all entries up to this index. A Search that selects no fields reflects
-  // no later entry. It is ahead of AppliedIndex() while Apply is updating the vector index.
+  // Returns the index of the last entry written to the store, which is ahead of AppliedIndex()
+  // while Apply is updating the vector index. Get and Scroll reflect all entries up to this index.
+  // A Search that selects no fields reflects no later entry.
   LogIndex StoredIndex() const;
-  // The description as of the applied entries. Null for an uninitialized replica, which serves no
-  // reads.
+  // The shard's description (vector configs and hash range) as of the last applied entry. Null for
+  // an uninitialized replica, which serves no reads.
   DescriptionPtr description() const;
   // Checks the range version that a request was routed with. Returns STALE_EPOCH if it is older
   // than the shard's, and UNAVAILABLE if it is newer.
   Status CheckRoute(uint64_t range_version) const;
-  // The highest fence (model/fence.h) applied so far.
+  // The highest fencing token (model/fence.h) applied so far.
   Fence fence() const;
   // Returns true if the log is known to contain the description. Until then, new entries should
   // carry it for replicas that start from the log.
@@ -158,8 +159,8 @@ class Shard : public consensus::StateMachine {
 
   // --- background work, called by the worker's threads ---
 
-  // Links up to `count_max` vectors into the graphs and repairs links around deleted ones. Returns
-  // false if there was no work. May run on several threads concurrently.
+  // Inserts up to `count_max` unindexed vectors into the HNSW graphs and repairs the edges around
+  // deleted vectors. Returns false if there was no work. May run on several threads concurrently.
   bool DoIndexWork(size_t count_max);
   // Starts a checkpoint if one is due, or resumes the store after a full disk. Call about once a
   // second.
@@ -240,11 +241,14 @@ class Shard : public consensus::StateMachine {
   StatusOr<Command> Decode(const consensus::CommittedEntry& entry) const;
   Status CheckRouteIn(const ShardState& state, uint64_t range_version) const;
   // Applies as many entries as fit in one write batch and returns their results. If the first entry
-  // needs another description, only installs that, which replaces the state, and returns none.
+  // requires a different description, only installs that description, which replaces the
+  // ShardState, and returns no results.
   StatusOr<std::vector<consensus::ApplyResult>> ApplyBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
-  // Stages nothing and sets `*needed` if the first entry needs another description.
+  // Adds the writes of a prefix of `entries` to `stage` and returns their results. If the first
+  // entry requires a different description, stages nothing and stores that description in
+  // `*needed`.
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage,
       DescriptionPtr* needed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
@@ -262,7 +266,7 @@ class Shard : public consensus::StateMachine {
   // restored.
   Status UnloadIndex();
   // Under critical memory pressure, frees deleted vectors before more entries are applied. Returns
-  // false if log replay must pause until more are freed.
+  // false if log replay must pause until more memory is freed.
   bool ReclaimMemoryBeforeApply();
 
   uint64_t UnindexedCountMax(const VectorConfig& config) const;

@@ -47,7 +47,7 @@ TEST_F(ShardConcurrencyTest, SearchNeverMissesConcurrentlyReplacedPoint) {
   ASSERT_TRUE(Upsert(others).ok());
   ASSERT_TRUE(Upsert({{hot, {{"", Vector(0)}}, "{\"v\":0}"}}).ok());
   std::atomic<uint64_t> missed_count{0};
-  std::atomic<uint64_t> repeated_count{0};
+  std::atomic<uint64_t> duplicate_count{0};
   std::atomic<uint64_t> search_count{0};
   for (const bool with_payload : {false, true}) {
     Spawn("search", [&, with_payload] {
@@ -59,7 +59,7 @@ TEST_F(ShardConcurrencyTest, SearchNeverMissesConcurrentlyReplacedPoint) {
       uint64_t count = 0;
       for (const ScoredRecord& hit : *found) count += hit.record.id == hot ? 1 : 0;
       missed_count += count == 0 ? 1 : 0;
-      repeated_count += count > 1 ? 1 : 0;
+      duplicate_count += count > 1 ? 1 : 0;
       ++search_count;
     });
   }
@@ -76,7 +76,7 @@ TEST_F(ShardConcurrencyTest, SearchNeverMissesConcurrentlyReplacedPoint) {
   }
   StopAll();
   EXPECT_EQ(missed_count, 0u);
-  EXPECT_EQ(repeated_count, 0u);
+  EXPECT_EQ(duplicate_count, 0u);
   ExpectEqualToModel();
 }
 
@@ -88,7 +88,7 @@ TEST_F(ShardConcurrencyTest, SearchReturnsKHitsDuringConcurrentDeletes) {
   }
   ASSERT_TRUE(Upsert(points).ok());
   std::atomic<uint64_t> search_count{0};
-  std::atomic<uint64_t> short_count{0};
+  std::atomic<uint64_t> too_few_hits_count{0};
   for (int thread = 0; thread < 2; ++thread) {
     Spawn("search", [&] {
       SearchQuery query;
@@ -96,7 +96,7 @@ TEST_F(ShardConcurrencyTest, SearchReturnsKHitsDuringConcurrentDeletes) {
       query.k = 10;
       const auto found = shard_->Search(query, {.payload = true}, {});
       if (!found.ok()) return;
-      short_count += found->size() == query.k ? 0 : 1;
+      too_few_hits_count += found->size() == query.k ? 0 : 1;
       ++search_count;
     });
   }
@@ -107,7 +107,7 @@ TEST_F(ShardConcurrencyTest, SearchReturnsKHitsDuringConcurrentDeletes) {
     ASSERT_TRUE(Upsert({point}).ok());
   }
   StopAll();
-  EXPECT_EQ(short_count, 0u);
+  EXPECT_EQ(too_few_hits_count, 0u);
   ExpectEqualToModel();
 }
 
@@ -157,22 +157,22 @@ TEST_F(ShardConcurrencyTest, HitScoreVectorAndPayloadComeFromSameVersion) {
 TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
   Start();
   // Each write moves point 0 to a position that encodes the write's log index.
-  const auto moved = [&] {
+  const auto next_points = [&] {
     const auto x = static_cast<float>(last().value() + 1);
     return std::vector<Point>{{PointId(uint64_t{0}), {{"", Vector(x)}}, ""}};
   };
   const auto index_of = [](float x) { return LogIndex(static_cast<uint64_t>(x)); };
-  ASSERT_TRUE(Upsert(moved()).ok());
+  ASSERT_TRUE(Upsert(next_points()).ok());
   std::atomic<uint64_t> read_count{0};
-  std::atomic<uint64_t> later_count{0};
-  std::atomic<uint64_t> earlier_count{0};
+  std::atomic<uint64_t> too_new_count{0};
+  std::atomic<uint64_t> stale_count{0};
   Spawn("search", [&] {
     SearchQuery query;
     query.vector = Vector(0);
     const auto found = shard_->Search(query, {});
     const LogIndex seen = shard_->StoredIndex();
     if (!found.ok() || found->empty()) return;
-    later_count += index_of(found->front().score) > seen ? 1 : 0;
+    too_new_count += index_of(found->front().score) > seen ? 1 : 0;
     ++read_count;
   });
   Spawn("get", [&] {
@@ -181,14 +181,14 @@ TEST_F(ShardConcurrencyTest, ReadsAreBoundedByStoredAndSeenIndex) {
     const LogIndex seen = shard_->SeenIndex();
     if (!found.ok() || found->empty()) return;
     const LogIndex index = index_of(found->front().vectors[0].values[0]);
-    later_count += index > seen ? 1 : 0;
-    earlier_count += index < stored ? 1 : 0;
+    too_new_count += index > seen ? 1 : 0;
+    stale_count += index < stored ? 1 : 0;
     ++read_count;
   });
-  for (int i = 0; i < 2000 || read_count < 500; ++i) ASSERT_TRUE(Upsert(moved()).ok());
+  for (int i = 0; i < 2000 || read_count < 500; ++i) ASSERT_TRUE(Upsert(next_points()).ok());
   StopAll();
-  EXPECT_EQ(later_count, 0u);
-  EXPECT_EQ(earlier_count, 0u);
+  EXPECT_EQ(too_new_count, 0u);
+  EXPECT_EQ(stale_count, 0u);
   EXPECT_EQ(shard_->SeenIndex(), last());
 }
 

@@ -31,11 +31,11 @@ struct ShardOptions {
 
   // Maximum time a search should spend scanning unindexed vectors. See IndexingBacklog.
   std::chrono::microseconds unindexed_scan_max{5000};
-  // Tick starts an index checkpoint when the last one is `checkpoint_interval` old and both the
-  // given fraction and the minimum number of vectors have changed. (A checkpoint writes all
-  // vectors, whereas replaying a change is cheap.) It first waits for unindexed vectors to be
-  // linked, for at most `checkpoint_wait_max` if the backlog is not shrinking. See
-  // CheckpointPolicy.
+  // Shard::Tick starts an index checkpoint when the last one is `checkpoint_interval` old and the
+  // changed vectors reach both `checkpoint_changed_fraction` and `checkpoint_changed_min`. (A
+  // checkpoint writes all vectors, whereas replaying a change is cheap.) It first waits for
+  // unindexed vectors to be inserted into the HNSW graph, for at most `checkpoint_wait_max` if the
+  // backlog is not shrinking. See CheckpointPolicy.
   std::chrono::milliseconds checkpoint_interval{120'000};
   double checkpoint_changed_fraction = 0.25;
   uint64_t checkpoint_changed_min = 20'000;

@@ -25,10 +25,10 @@
 namespace vectron::shard {
 namespace {
 
-// Keeps the multiples of k that a search computes within 32 bits. More hits would need a memory
-// budget of tens of gigabytes.
+// Upper bound on k, so that the multiples of k that a search computes fit in 32 bits. More hits
+// would need a memory budget of tens of gigabytes.
 constexpr uint32_t kHitCountMax = uint32_t{1} << 28;
-// Memory per hit of a search, in the forms that exist at the same time.
+// Memory per search hit, summed over the representations of a hit that are alive at the same time.
 constexpr size_t kHitBytes =
     2 * sizeof(index::Hit) + sizeof(PointIndex::Neighbor) + sizeof(ScoredRecord);
 
@@ -39,7 +39,7 @@ bool PassesThreshold(Metric metric, float score, float threshold) {
 }
 
 // Returns the metric that orders the scores. For example-based queries, higher is always better.
-Metric OrderOf(const SearchQuery& query, const VectorConfig& config) {
+Metric SortMetricOf(const SearchQuery& query, const VectorConfig& config) {
   return query.examples.has_value() ? Metric::kDot : config.metric;
 }
 
@@ -65,9 +65,9 @@ uint32_t BaseEf(const SearchQuery& query, uint32_t default_ef, const VectorConfi
   return default_ef != 0 ? default_ef : config.hnsw.ef_search;
 }
 
-// Each page of a result is a separate search, and searches with different beam widths find
-// different hits, especially with narrow beams. All pages after the first therefore use a wide
-// beam, rounded so that consecutive pages share the same width.
+// Each page of a result is a separate search, and searches with different ef values find different
+// hits, especially if ef is small. All pages after the first therefore use a large ef, rounded so
+// that consecutive pages use the same value.
 uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const VectorConfig& config) {
   constexpr uint32_t kPageEfMin = 256;
   const uint32_t ef = BaseEf(query, default_ef, config);
@@ -77,7 +77,7 @@ uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const Vector
              : std::max({ef, kPageEfMin, std::bit_ceil(2 * RequestedHitCount(query))});
 }
 
-// Returns the number of extra hits to fetch on the given search attempt.
+// Returns the vector_number of extra hits to fetch on the given search attempt.
 uint32_t ExtraHits(int attempt) { return attempt == 1 ? 0 : 16u << (2 * (attempt - 2)); }
 
 // Turns an empty filter into a match-all filter, for reads that always need the payload indexes.
@@ -129,9 +129,9 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     const ShardState& state, const SearchQuery& query, const FilterContext* filter_context,
     const Select& select, const ReadLimits& limits, Explainer* explainer) const {
   const Schema& schema = state.store->schema();
-  VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
-  const VectorConfig& config = schema.vector(number);
-  const Metric metric = OrderOf(query, config);
+  VECTRON_ASSIGN_OR_RETURN(const size_t vector_number, schema.Require(query.vector_name));
+  const VectorConfig& config = schema.vector(vector_number);
+  const Metric metric = SortMetricOf(query, config);
   const uint32_t k = RequestedHitCount(query);
   index::SearchOptions options;
   options.ef = EffectiveEf(query, limits.ef, config);
@@ -141,8 +141,8 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   options.oversampling = std::max(query.params.oversampling(), 1.0f);
 
   // A hit may be deleted or updated before its payload is read, and another point may then belong
-  // in the result. In that case the search is retried with extra hits. Dropping some of them is
-  // harmless as long as the k-th remaining hit is no worse than the last one found.
+  // in the result. In that case the search is retried with extra hits. Dropping hits is harmless as
+  // long as the k-th remaining hit is no worse than the worst hit that the index returned.
   constexpr int kAttemptCountMax = 4;
   std::optional<PayloadIndexes::VersionSet> slots;
   PayloadIndexes::VersionSet selected;
@@ -154,7 +154,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     explainer->EndPhase("filter");
     if (selected.isEmpty()) return std::vector<ScoredRecord>();
     options.filter_count = selected.cardinality();
-    slots = payload_indexes.SlotsOf(selected, number);
+    slots = payload_indexes.SlotsOf(selected, vector_number);
   } else {
     explainer->SetMatchingCount(state.point_count.load(std::memory_order_relaxed));
   }
@@ -170,15 +170,15 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     options.k = k + ExtraHits(attempt);
     options.filter_slots = slots.has_value() ? &slots->roaring : nullptr;
     if (filter_context != nullptr && !slots.has_value()) {
-      options.filter = [&, number](index::Slot slot) {
-        return filter_context->payload_indexes->Passes(selected, *filter_context->view, number,
-                                                       slot);
+      options.filter = [&, vector_number](index::Slot slot) {
+        return filter_context->payload_indexes->Passes(selected, *filter_context->view,
+                                                       vector_number, slot);
       };
     }
     const auto find = [&](const index::SearchOptions& search_options) {
       return query.examples.has_value()
-                 ? state.index->SearchByExamples(number, query, search_options)
-                 : state.index->Search(number, {query.vector, query.indices}, search_options,
+                 ? state.index->SearchByExamples(vector_number, query, search_options)
+                 : state.index->Search(vector_number, {query.vector, query.indices}, search_options,
                                        query.after.has_value() ? &*query.after : nullptr);
     };
     const auto comes_before = [&](const auto& a, const auto& b) {
@@ -190,12 +190,12 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
                                                                  page, options, find, comes_before)
                                                            : find(options));
     explainer->EndSearch(trace);
-    // A compaction may have moved any point to another slot, so treat all as rewritten.
+    // A compaction may have moved any point to another slot, so treat all points as rewritten.
     if (state.relocations_begun > relocations) seen = LogIndex();
     // Points written after the read view was taken bypassed the filter and must be rechecked.
     const bool needs_recheck = (filter_context != nullptr || query.examples.has_value()) &&
                                LogIndex(state.store_visible_max.load()) > seen;
-    // A rewritten point has a new slot that is not in the list, so the search may have missed it.
+    // A rewritten point has a new slot that is not in `slots`, so the search may have missed it.
     std::vector<PointId> rewritten;
     if (needs_recheck && slots.has_value()) {
       constexpr size_t kRewrittenMax = 100;
@@ -246,8 +246,8 @@ StatusOr<bool> ShardReader::FillRecords(const ShardState& state, const SearchQue
                                         const Select& select, const ReadLimits& limits,
                                         std::vector<ScoredRecord>* results) const {
   const Schema& schema = state.store->schema();
-  VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
-  const Metric metric = OrderOf(query, schema.vector(number));
+  VECTRON_ASSIGN_OR_RETURN(const size_t vector_number, schema.Require(query.vector_name));
+  const Metric metric = SortMetricOf(query, schema.vector(vector_number));
   // Read records and their vectors from the same snapshot.
   const std::unique_ptr<storage::Snapshot> snapshot = state.store->database().NewSnapshot();
   // Use the id sets as of this snapshot, not as of the start of the search. Otherwise a point that
@@ -312,7 +312,7 @@ StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(
     const ShardState& state, const SearchQuery& query, std::string_view key,
     const RecordHeader& header, const storage::Snapshot& snapshot) const {
   const Schema& schema = state.store->schema();
-  VECTRON_ASSIGN_OR_RETURN(const size_t number, schema.Require(query.vector_name));
+  VECTRON_ASSIGN_OR_RETURN(const size_t vector_number, schema.Require(query.vector_name));
   VECTRON_ASSIGN_OR_RETURN(
       const std::vector<NamedVector> vectors,
       state.store->ReadVectors(key, header, std::vector<std::string>{query.vector_name},
@@ -323,10 +323,10 @@ StatusOr<std::optional<float>> ShardReader::ScoreStoredPoint(
   VECTRON_RETURN_IF_ERROR(
       ChargeWorkOrFail((1 + example_count) * work::Comparison(vectors.front().values.size())));
   if (!query.examples.has_value()) {
-    return state.index->Score(number, {query.vector, query.indices}, vectors.front());
+    return state.index->Score(vector_number, {query.vector, query.indices}, vectors.front());
   }
   VECTRON_ASSIGN_OR_RETURN(const float score,
-                           state.index->ScoreByExamples(number, query, vectors.front()));
+                           state.index->ScoreByExamples(vector_number, query, vectors.front()));
   return std::optional<float>(score);
 }
 
@@ -353,7 +353,7 @@ StatusOr<std::vector<Record>> ShardReader::GetFrom(const ShardState& state,
     keys.clear();
     for (const PointId& id : batch_ids) keys.push_back(id.Key());
     VECTRON_RETURN_IF_ERROR(
-        ChargeWorkOrFail(batch_ids.size() * work::kRecord));  // even if none exists
+        ChargeWorkOrFail(batch_ids.size() * work::kRecord));  // also for missing ids
     VECTRON_ASSIGN_OR_RETURN(const auto records, state.store->ReadRecords(keys, snapshot.get()));
     for (size_t i = 0; i < batch_ids.size(); ++i) {
       if (!records[i].has_value()) continue;
@@ -377,7 +377,7 @@ StatusOr<ScrollPage> ShardReader::Scroll(const ScrollQuery& query, const Select&
     if (filter_context != nullptr)
       return ScrollFiltered(state, query, *filter_context, select, limits, &explainer);
     explainer.SetMatchingCount(state.point_count.load(std::memory_order_relaxed));
-    return ScrollIn(state, query, select, limits);
+    return ScrollUnfiltered(state, query, select, limits);
   };
   const bool is_ordered = query.order_by.has_value() || query.sample_seed.has_value();
   VECTRON_ASSIGN_OR_RETURN(ScrollPage page, is_ordered
@@ -388,8 +388,9 @@ StatusOr<ScrollPage> ShardReader::Scroll(const ScrollQuery& query, const Select&
   return page;
 }
 
-StatusOr<ScrollPage> ShardReader::ScrollIn(const ShardState& state, const ScrollQuery& query,
-                                           const Select& select, const ReadLimits& limits) const {
+StatusOr<ScrollPage> ShardReader::ScrollUnfiltered(const ShardState& state,
+                                                   const ScrollQuery& query, const Select& select,
+                                                   const ReadLimits& limits) const {
   const auto snapshot = state.store->database().NewSnapshot();
   storage::IterateOptions options;
   options.read.snapshot = snapshot.get();
@@ -567,22 +568,23 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
                                                                 const FilterRef& filter) const {
   const auto aggregation = [&](const ShardState& state,
                                const FilterContext* filter_context) -> StatusOr<AggregationResult> {
-    VECTRON_ASSIGN_OR_RETURN(const size_t number, state.store->schema().Require(spec.vector_name));
+    VECTRON_ASSIGN_OR_RETURN(const size_t vector_number,
+                             state.store->schema().Require(spec.vector_name));
     index::SearchOptions options;
     PayloadIndexes::VersionSet selected;
     if (filter_context != nullptr) {
       const PayloadIndexes& payload_indexes = *filter_context->payload_indexes;
       VECTRON_ASSIGN_OR_RETURN(
           selected, payload_indexes.Select(filter_context->filter, *filter_context->view));
-      options.filter = [&, number](index::Slot slot) {
-        return payload_indexes.Holds(selected, number, slot);
+      options.filter = [&, vector_number](index::Slot slot) {
+        return payload_indexes.Holds(selected, vector_number, slot);
       };
     }
     MemoryCharge memory;
     VECTRON_RETURN_IF_ERROR(
         memory.Add(spec.indices.size() * sizeof(std::pair<AggregationValue, uint64_t>)));
     VECTRON_ASSIGN_OR_RETURN(const index::SparseIndex::TermCounts term_counts,
-                             state.index->CountIndices(number, spec.indices, options));
+                             state.index->CountIndices(vector_number, spec.indices, options));
     AggregationResult result;
     result.point_count = term_counts.live_count;
     for (size_t i = 0; i < spec.indices.size(); ++i) {

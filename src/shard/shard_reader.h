@@ -74,8 +74,8 @@ class ShardReader {
                                                   const storage::Snapshot& snapshot) const;
   StatusOr<std::vector<Record>> GetFrom(const ShardState& state, std::span<const PointId> ids,
                                         const Select& select, const ReadLimits& limits) const;
-  StatusOr<ScrollPage> ScrollIn(const ShardState& state, const ScrollQuery& query,
-                                const Select& select, const ReadLimits& limits) const;
+  StatusOr<ScrollPage> ScrollUnfiltered(const ShardState& state, const ScrollQuery& query,
+                                        const Select& select, const ReadLimits& limits) const;
   StatusOr<ScrollPage> ScrollFiltered(const ShardState& state, const ScrollQuery& query,
                                       const FilterContext& filter_context, const Select& select,
                                       const ReadLimits& limits, Explainer* explainer) const;

@@ -40,9 +40,9 @@ class ShardRecoveryTest : public ShardFixture {
     ASSERT_TRUE(file.good()) << path;
   }
 
-  uint64_t PendingCount() const { return shard_->Stats().unindexed_vector_count; }
+  uint64_t UnindexedCount() const { return shard_->Stats().unindexed_vector_count; }
 
-  std::vector<fs::path> FilesEnding(const std::string& dir, const std::string& suffix) const {
+  std::vector<fs::path> FilesWithSuffix(const std::string& dir, const std::string& suffix) const {
     std::vector<fs::path> found;
     for (const auto& entry : fs::recursive_directory_iterator(dir)) {
       if (entry.path().string().ends_with(suffix)) found.push_back(entry.path());
@@ -125,7 +125,7 @@ TEST_F(ShardRecoveryTest, NothingIsDurableBeforeItIsFlushedAndCheckpointed) {
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(10));
 }
 
-TEST_F(ShardRecoveryTest, ReadsWaitUntilTheIndexHasCaughtUp) {
+TEST_F(ShardRecoveryTest, ReadsFailUntilIndexHasCaughtUp) {
   Random random(3);
   options_.checkpoint_changed_min = 1'000'000;  // the first checkpoint stays the only one
   Start();
@@ -173,7 +173,7 @@ TEST_F(ShardRecoveryTest, CorruptIndexCheckpointIsRebuiltFromStore) {
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
   for (const char* name : {".hnsw", "ids", "MANIFEST"}) {
-    const auto files = FilesEnding(StateDir() + "/index", name);
+    const auto files = FilesWithSuffix(StateDir() + "/index", name);
     ASSERT_FALSE(files.empty()) << name;
     for (const fs::path& file : files) FlipByte(file, fs::file_size(file) / 2);
     ASSERT_EQ(TryStart(), OkStatus()) << name;
@@ -189,7 +189,7 @@ TEST_F(ShardRecoveryTest, CorruptIndexCheckpointIsRebuiltFromStore) {
   ExpectEqualToModel();
 }
 
-// Open verifies everything that it reads.
+// Open verifies the checksums of all data that it reads.
 TEST_F(ShardRecoveryTest, OpenReportsCorruptStoreFileByName) {
   Random random(5);
   options_.description.vectors[0].dimension = 100;  // large enough for blob files
@@ -203,24 +203,24 @@ TEST_F(ShardRecoveryTest, OpenReportsCorruptStoreFileByName) {
     EXPECT_THAT(ErrorText(status), HasSubstr(file.string()));
   };
   const std::string store = StateDir() + "/store";
-  for (const fs::path& table : FilesEnding(store, ".sst")) {
+  for (const fs::path& table : FilesWithSuffix(store, ".sst")) {
     const uint64_t size = fs::file_size(table);
     FlipByte(table, size - 5);
     expect_rejected(table);
     FlipByte(table, size - 5);
   }
-  for (const fs::path& blob : FilesEnding(store, ".blob")) {
+  for (const fs::path& blob : FilesWithSuffix(store, ".blob")) {
     const uint64_t size = fs::file_size(blob);
     fs::resize_file(blob, size + 1);
     expect_rejected(blob);
     fs::resize_file(blob, size);
   }
   // The shard's metadata is near the start of one of the SST files.
-  for (const fs::path& table : FilesEnding(store, ".sst")) FlipByte(table, 3);
+  for (const fs::path& table : FilesWithSuffix(store, ".sst")) FlipByte(table, 3);
   const Status status = TryStart();
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
   EXPECT_THAT(ErrorText(status), HasSubstr(store));
-  for (const fs::path& table : FilesEnding(store, ".sst")) FlipByte(table, 3);
+  for (const fs::path& table : FilesWithSuffix(store, ".sst")) FlipByte(table, 3);
   Start();
   ExpectEqualToModel();
 }
@@ -241,7 +241,7 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   EXPECT_TRUE(scrub_all().ok());
   EXPECT_TRUE(scrub_all().ok());
   Kill();
-  const fs::path blob = FilesEnding(StateDir() + "/store", ".blob").front();
+  const fs::path blob = FilesWithSuffix(StateDir() + "/store", ".blob").front();
   FlipByte(blob, 30 + 200);  // in the first value
   Start();
   SearchQuery query;
@@ -286,8 +286,8 @@ TEST_F(ShardRecoveryTest, ReadDetectsCorruptionAndShardStopsServing) {
   }
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
-  // in the vector of point 0
-  FlipByte(FilesEnding(StateDir() + "/store", ".blob").front(), 30 + 200);
+  // Corrupt the vector of point 0.
+  FlipByte(FilesWithSuffix(StateDir() + "/store", ".blob").front(), 30 + 200);
   Start();
   const auto get = [&](uint64_t id) {
     return shard_->Get(std::vector<PointId>{PointId(id)}, kAll).status();
@@ -307,7 +307,7 @@ TEST_F(ShardRecoveryTest, SnapshotIsFullyVerifiedBeforeInstall) {
   Start();
   WriteMany(40, &random);
   ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("snapshot")).ok());
-  FlipByte(FilesEnding(dir_.Join("snapshot"), ".blob").front(), 30 + 200);
+  FlipByte(FilesWithSuffix(dir_.Join("snapshot"), ".blob").front(), 30 + 200);
   const Status status = shard_->RestoreSnapshot(dir_.Join("snapshot"));
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
   EXPECT_THAT(ErrorText(status), HasSubstr("at offset 30"));
@@ -410,7 +410,7 @@ TEST_F(ShardRecoveryTest, StoredDescriptionOverridesOptions) {
 }
 
 // Earlier versions stored only the names, dimensions and metrics of the vectors.
-TEST_F(ShardRecoveryTest, FirstStoreFormatIsUpgraded) {
+TEST_F(ShardRecoveryTest, StoreFormatV1IsUpgraded) {
   Random random(6);
   Start();
   WriteMany(20, &random);
@@ -548,7 +548,7 @@ TEST_F(ShardRecoveryTest, FailedRestoreLeavesShardUnchanged) {
   EXPECT_FALSE(shard_->RestoreSnapshot(dir_.Join("nothing")).ok());
   ExpectEqualToModel();
   ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("snapshot")).ok());
-  for (const fs::path& file : FilesEnding(dir_.Join("snapshot"), ".sst")) {
+  for (const fs::path& file : FilesWithSuffix(dir_.Join("snapshot"), ".sst")) {
     FlipByte(file, fs::file_size(file) - 5);
   }
   const Status status = shard_->RestoreSnapshot(dir_.Join("snapshot"));
@@ -577,7 +577,7 @@ TEST_F(ShardRecoveryTest, AnInterruptedRestoreOrCheckpointIsCleanedUp) {
   ExpectEqualToModel();
 }
 
-// A checkpoint taken in the middle of a bulk load would have few links.
+// A checkpoint taken in the middle of a bulk load would contain a mostly unbuilt graph.
 TEST_F(ShardRecoveryTest, ACheckpointWaitsForVectorsToBeLinked) {
   Random random(16);
   options_.checkpoint_wait_max = std::chrono::hours(1);
@@ -590,7 +590,7 @@ TEST_F(ShardRecoveryTest, ACheckpointWaitsForVectorsToBeLinked) {
   // Skipping the checkpoint loses no data.
   Kill();
   Start();
-  EXPECT_GT(PendingCount(), 0u);
+  EXPECT_GT(UnindexedCount(), 0u);
   ExpectEqualToModel();
 }
 
@@ -599,19 +599,19 @@ TEST_F(ShardRecoveryTest, NewLinksTriggerCheckpoint) {
   options_.checkpoint_interval = std::chrono::hours(1);
   Start();
   WriteMany(60, &random);
-  const uint64_t unindexed_vector_count = PendingCount();
+  const uint64_t unindexed_vector_count = UnindexedCount();
   ASSERT_GT(unindexed_vector_count, 10u);
   MakeDurable();
   Kill();
   Start();
-  EXPECT_EQ(PendingCount(), unindexed_vector_count);
+  EXPECT_EQ(UnindexedCount(), unindexed_vector_count);
   LinkAll();
-  // No vector has changed, but many were linked.
+  // No vector has changed, but many were inserted into the graph.
   shard_->Tick();
   background_.Stop();
   Kill();
   Start();
-  EXPECT_EQ(PendingCount(), 0u);
+  EXPECT_EQ(UnindexedCount(), 0u);
   ExpectEqualToModel();
 }
 
@@ -624,7 +624,7 @@ TEST_F(ShardRecoveryTest, ClosePersistsLinksAddedSinceCheckpoint) {
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
   Start();
-  EXPECT_EQ(PendingCount(), 0u);
+  EXPECT_EQ(UnindexedCount(), 0u);
   ExpectEqualToModel();
 }
 
@@ -642,7 +642,7 @@ TEST_F(ShardRecoveryTest, OldCheckpointsAreRemovedAndFewChangesDoNotTriggerOne) 
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(40));
   ASSERT_TRUE(shard_->Close().ok());
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(42));
-  EXPECT_EQ(FilesEnding(StateDir() + "/index", "MANIFEST").size(), 1u);
+  EXPECT_EQ(FilesWithSuffix(StateDir() + "/index", "MANIFEST").size(), 1u);
 }
 
 }  // namespace
