@@ -77,7 +77,7 @@ uint32_t EffectiveEf(const SearchQuery& query, uint32_t default_ef, const Vector
              : std::max({ef, kPageEfMin, std::bit_ceil(2 * RequestedHitCount(query))});
 }
 
-// Returns the vector_number of extra hits to fetch on the given search attempt.
+// Returns the number of extra hits to fetch on the given search attempt.
 uint32_t ExtraHits(int attempt) { return attempt == 1 ? 0 : 16u << (2 * (attempt - 2)); }
 
 // Turns an empty filter into a match-all filter, for reads that always need the payload indexes.
