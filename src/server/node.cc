@@ -585,7 +585,7 @@ Status Node::ListenAll() {
   grpc_options.message_bytes_max = config_.limits.request_bytes_max;
   grpc_options.connections_max = file_budget_.connections_max;
   memory_.Cap(&grpc_options.received_bytes_max, kQueueDivisor);
-  memory_.Cap(&grpc_options.responses_bytes_max, kQueueDivisor);
+  memory_.Cap(&grpc_options.total_response_bytes_max, kQueueDivisor);
   prometheus::Counter& refused =
       prometheus::BuildCounter()
           .Name("vectron_grpc_connections_refused_total")
@@ -601,7 +601,7 @@ Status Node::ListenAll() {
   rest_options.http.drain_timeout = std::chrono::seconds(config_.drain_seconds);
   rest_options.readiness = [this] { return Readiness(); };
   memory_.Cap(&rest_options.http.bodies_bytes_max, kQueueDivisor);
-  memory_.Cap(&rest_options.http.responses_bytes_max, kQueueDivisor);
+  memory_.Cap(&rest_options.http.total_response_bytes_max, kQueueDivisor);
   rest_options.decode_budget = decode_budget;
   rest_options.backups = backups_.get();
   rest_options.limits = config_.limits;

@@ -126,7 +126,7 @@ void SendAll(const OwnedFd& fd, std::string_view bytes) {
   ASSERT_EQ(send(fd.get(), bytes.data(), bytes.size(), MSG_NOSIGNAL), std::ssize(bytes));
 }
 
-TEST(GrpcServerTest, RapidResetsCannotOccupyTheServer) {
+TEST(GrpcServerTest, RapidResetsCannotExhaustCallLimit) {
   using vectron::testing::Http2Peer;
   HoldingService service;
   const auto server = *GrpcServer::Start(

@@ -43,7 +43,7 @@ StatusOr<std::unique_ptr<GrpcServer>> GrpcServer::Start(const GrpcServerOptions&
                                                         const std::vector<Service*>& services) {
   google::protobuf::SetLogHandler(LogForProtobuf);
   std::unique_ptr<GrpcServer> server(new GrpcServer(options, services));
-  VECTRON_RETURN_IF_ERROR(server->Build(options));
+  VECTRON_RETURN_IF_ERROR(server->StartLoopsAndListen(options));
   return server;
 }
 
@@ -54,7 +54,7 @@ GrpcServer::GrpcServer(const GrpcServerOptions& options, const std::vector<Servi
         names.push_back(health_.name());
         return names;
       }()),
-      calls_(options.calls_max, options.responses_bytes_max),
+      calls_(options.calls_max, options.total_response_bytes_max),
       decode_pool_({.name = "grpc-large", .thread_count = DefaultThreadCount()}) {
   for (const Service* service : services) AddMethods(*service, &methods_);
   AddMethods(health_, &methods_);
@@ -66,7 +66,7 @@ void GrpcServer::AddMethods(const Service& service, Methods* methods) {
   for (const auto& [path, make] : service.methods()) methods->emplace(path, &make);
 }
 
-Status GrpcServer::Build(const GrpcServerOptions& options) {
+Status GrpcServer::StartLoopsAndListen(const GrpcServerOptions& options) {
   const int thread_count = options.thread_count > 0 ? options.thread_count : DefaultThreadCount();
   for (int i = 0; i < thread_count; ++i) {
     VECTRON_RETURN_IF_ERROR(AddLoop(fmt::format("grpc-{}", i), ThreadPriority::kNormal, &methods_));
@@ -75,7 +75,7 @@ Status GrpcServer::Build(const GrpcServerOptions& options) {
     VECTRON_RETURN_IF_ERROR(
         AddLoop("grpc-urgent", ThreadPriority::kLatencyCritical, &urgent_methods_));
   }
-  const auto assign = [this, thread_count](bool is_urgent) {
+  const auto pick_dispatcher = [this, thread_count](bool is_urgent) {
     if (is_urgent && !urgent_methods_.empty()) return dispatchers_.back().get();
     return dispatchers_[next_loop_++ % static_cast<size_t>(thread_count)].get();
   };
@@ -90,20 +90,21 @@ Status GrpcServer::Build(const GrpcServerOptions& options) {
                              .request_timeout = options.request_timeout,
                              .tls = options.tls,
                              .calls = &calls_,
-                             .assign = assign});
+                             .pick_dispatcher = pick_dispatcher});
   health_.SetServing(options.serving);
 
   VECTRON_ASSIGN_OR_RETURN(accept_loop_, EventLoop::Start({.name = "grpc-accept"}));
-  const ListenerOptions listening{.listen = options.listen,
-                                  .connections_max = options.connections_max,
-                                  .refused_connections_max = kRefusedConnectionsMax,
-                                  .tcp_user_timeout = options.keepalive_timeout,
-                                  .on_refused = options.on_connection_refused};
+  const ListenerOptions listener_options{.listen = options.listen,
+                                         .connections_max = options.connections_max,
+                                         .refused_connections_max = kRefusedConnectionsMax,
+                                         .tcp_user_timeout = options.keepalive_timeout,
+                                         .on_refused = options.on_connection_refused};
   const auto on_accept = [this](std::unique_ptr<Stream> stream, const Status& admission) {
     std::make_shared<Http2Connection>(*connection_options_, accept_loop_.get(), std::move(stream))
         ->Start(admission);
   };
-  VECTRON_ASSIGN_OR_RETURN(listener_, Listener::Start(listening, accept_loop_.get(), on_accept));
+  VECTRON_ASSIGN_OR_RETURN(listener_,
+                           Listener::Start(listener_options, accept_loop_.get(), on_accept));
   return OkStatus();
 }
 
@@ -122,7 +123,8 @@ GrpcServer::~GrpcServer() { Shutdown(std::chrono::milliseconds(0)); }
 void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
   if (listener_ == nullptr) return;
   listener_->Stop();
-  // These connections have no calls yet. Afterwards, none can arrive on the other loops.
+  // Connections on the accept loop have no calls yet. Once they are closed, no new connection can
+  // move to the other loops.
   accept_loop_->ForEachConnection([](Connection& connection) { connection.Close(); });
   health_.Shutdown();
   for (const auto& loop : loops_) {
@@ -140,7 +142,8 @@ void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
   const TimePoint deadline = SystemClock().Now() + kClientCloseTimeout;
   for (const auto& loop : loops_) loop->WaitForConnections(deadline);
   for (const auto& loop : loops_) loop->Stop();
-  accept_loop_->Stop();  // Last, see Stream::MoveTo.
+  // The accept loop must stop after the loops that its streams moved to. See Stream::MoveTo.
+  accept_loop_->Stop();
   decode_pool_.Stop();
 }
 

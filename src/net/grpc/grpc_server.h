@@ -30,7 +30,7 @@ struct GrpcServerOptions {
   // dedicated high-priority thread that offers only these services. Their requests must be cheap to
   // handle.
   std::vector<const Service*> urgent_services = {};
-  // Further connections receive an error and are closed.
+  // Connections beyond this limit receive an error and are closed.
   size_t connections_max = 4'096;
   std::function<void()> on_connection_refused = [] {};
   size_t message_bytes_max = 64 << 20;
@@ -38,7 +38,7 @@ struct GrpcServerOptions {
   // call that receives more data fails with OVERLOADED.
   size_t received_bytes_max = 1 << 30;
   // Limit on response data that clients have not read yet. Above it, calls fail with OVERLOADED.
-  size_t responses_bytes_max = 512 << 20;
+  size_t total_response_bytes_max = 512 << 20;
   int streams_per_connection_max = 1024;
   // Limit on in-flight calls across all connections. Further calls get REFUSED_STREAM and can be
   // retried elsewhere.
@@ -88,7 +88,7 @@ class GrpcServer {
 
   GrpcServer(const GrpcServerOptions& options, const std::vector<Service*>& services);
 
-  Status Build(const GrpcServerOptions& options);
+  Status StartLoopsAndListen(const GrpcServerOptions& options);
   Status AddLoop(const std::string& name, ThreadPriority priority, const Methods* methods);
   static void AddMethods(const Service& service, Methods* methods);
 

@@ -77,13 +77,13 @@ class EchoService final : public Service {
   Call* held_call_ ABSL_GUARDED_BY(mutex_) = nullptr;
 };
 
-class ServedCallsTest : public ::testing::Test {
+class EchoServerTest : public ::testing::Test {
  protected:
   void SetUp() override {
     auto server = GrpcServer::Start({.listen = "127.0.0.1:0",
                                      .thread_count = 2,
                                      .message_bytes_max = 1 << 20,
-                                     .responses_bytes_max = 1 << 20},
+                                     .total_response_bytes_max = 1 << 20},
                                     {&echo_});
     ASSERT_TRUE(server.ok()) << server.status();
     server_ = *std::move(server);
@@ -123,7 +123,7 @@ class ServedCallsTest : public ::testing::Test {
   std::shared_ptr<grpc::Channel> channel_;
 };
 
-TEST_F(ServedCallsTest, ServesSmallAndLargeCallsFromManyClients) {
+TEST_F(EchoServerTest, ServesSmallAndLargeCallsFromManyClients) {
   std::vector<std::unique_ptr<Thread>> clients;
   for (int c = 0; c < 4; ++c) {
     clients.push_back(std::make_unique<Thread>("client", ThreadPriority::kNormal, [&, c] {
@@ -140,7 +140,7 @@ TEST_F(ServedCallsTest, ServesSmallAndLargeCallsFromManyClients) {
   for (auto& client : clients) client->Join();
 }
 
-TEST_F(ServedCallsTest, RejectsUnknownMethodsAndInvalidMessages) {
+TEST_F(EchoServerTest, RejectsUnknownMethodsAndInvalidMessages) {
   std::string text;
   HealthCheckRequest request;
   HealthCheckRequest response;
@@ -162,7 +162,7 @@ TEST_F(ServedCallsTest, RejectsUnknownMethodsAndInvalidMessages) {
   EXPECT_TRUE(Echo("still serving", &text).ok());
 }
 
-TEST_F(ServedCallsTest, DecompressesMessagesUpToTheLimit) {
+TEST_F(EchoServerTest, DecompressesMessagesUpToTheLimit) {
   for (const auto algorithm : {GRPC_COMPRESS_GZIP, GRPC_COMPRESS_DEFLATE}) {
     HealthCheckRequest request;
     HealthCheckRequest response;
@@ -178,7 +178,7 @@ TEST_F(ServedCallsTest, DecompressesMessagesUpToTheLimit) {
   }
 }
 
-TEST_F(ServedCallsTest, MethodsWithoutCredentialsAcceptOnlySmallMessages) {
+TEST_F(EchoServerTest, MethodsWithoutCredentialsAcceptOnlySmallMessages) {
   HealthCheckRequest request;
   request.set_service(std::string(100'000, 'x'));
   for (const char* method : {"/grpc.health.v1.Health/Check", "/grpc.health.v1.Health/Watch",
@@ -194,7 +194,7 @@ TEST_F(ServedCallsTest, MethodsWithoutCredentialsAcceptOnlySmallMessages) {
   }
 }
 
-TEST_F(ServedCallsTest, BoundsUnreadResponseBytes) {
+TEST_F(EchoServerTest, BoundsUnreadResponseBytes) {
   const std::string large(1'040'000, 'x');  // Just below the limit.
   HealthCheckRequest request;
   request.set_service(large);
@@ -208,10 +208,10 @@ TEST_F(ServedCallsTest, BoundsUnreadResponseBytes) {
   grpc::CompletionQueue queue;
   const auto next = [&queue] { return Next(&queue); };
   grpc::ClientContext context;
-  const auto idle = stub.PrepareCall(&context, "/test.Echo/Echo", &queue);
-  idle->StartCall(nullptr);
+  const auto unread_call = stub.PrepareCall(&context, "/test.Echo/Echo", &queue);
+  unread_call->StartCall(nullptr);
   ASSERT_TRUE(next());
-  idle->WriteLast(request, {}, nullptr);
+  unread_call->WriteLast(request, {}, nullptr);
   ASSERT_TRUE(next());
 
   // The response to that call now fills the window and stays buffered.
@@ -223,11 +223,11 @@ TEST_F(ServedCallsTest, BoundsUnreadResponseBytes) {
   EXPECT_TRUE(Echo(std::string(60'000, 'x'), &reply).ok());
 
   HealthCheckRequest response;
-  idle->Read(&response, nullptr);
+  unread_call->Read(&response, nullptr);
   ASSERT_TRUE(next());
   EXPECT_TRUE(response.service() == large);
   grpc::Status status;
-  idle->Finish(&status, nullptr);
+  unread_call->Finish(&status, nullptr);
   ASSERT_TRUE(next());
   EXPECT_TRUE(status.ok());
   for (int i = 0; i < 1000; ++i) {
@@ -260,7 +260,7 @@ TEST(GrpcServerTest, CancelsCallAfterRequestTimeout) {
   EXPECT_EQ(status.error_code(), grpc::StatusCode::CANCELLED) << status.error_message();
 }
 
-TEST_F(ServedCallsTest, HandlerSeesClientCancellation) {
+TEST_F(EchoServerTest, HandlerSeesClientCancellation) {
   grpc::ClientContext context;
   Thread client("client", ThreadPriority::kNormal, [&] {
     HealthCheckRequest request;
@@ -276,7 +276,7 @@ TEST_F(ServedCallsTest, HandlerSeesClientCancellation) {
   echo_.Release();
 }
 
-TEST_F(ServedCallsTest, ShutdownWaitsForInFlightCalls) {
+TEST_F(EchoServerTest, ShutdownWaitsForInFlightCalls) {
   std::string reply;
   Thread client("client", ThreadPriority::kNormal, [&] { EXPECT_TRUE(Echo("held", &reply).ok()); });
   echo_.WaitHeld();
@@ -289,12 +289,13 @@ TEST_F(ServedCallsTest, ShutdownWaitsForInFlightCalls) {
 }
 
 // The peer has no calls in flight and ignores GOAWAY.
-TEST_F(ServedCallsTest, ShutdownDoesNotWaitForIdlePeers) {
+TEST_F(EchoServerTest, ShutdownDoesNotWaitForIdlePeers) {
   const OwnedFd stalled = Connect(PortOf(server_->address()));
   // Send only the connection preface and an empty SETTINGS frame (RFC 9113, section 3.4).
-  constexpr std::string_view kHello("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0", 33);
-  ASSERT_EQ(send(stalled.get(), kHello.data(), kHello.size(), 0),
-            static_cast<ssize_t>(kHello.size()));
+  constexpr std::string_view kClientPreface("PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\4\0\0\0\0\0",
+                                            33);
+  ASSERT_EQ(send(stalled.get(), kClientPreface.data(), kClientPreface.size(), 0),
+            static_cast<ssize_t>(kClientPreface.size()));
   char settings = 0;
   ASSERT_EQ(recv(stalled.get(), &settings, 1, 0), 1);
   const TimePoint begin = SystemClock().Now();
@@ -303,7 +304,7 @@ TEST_F(ServedCallsTest, ShutdownDoesNotWaitForIdlePeers) {
 }
 
 // Helps users who mistake the gRPC port for the REST port.
-TEST_F(ServedCallsTest, RespondsToHttp1WithExplanation) {
+TEST_F(EchoServerTest, RespondsToHttp1WithExplanation) {
   const OwnedFd http1_client = Connect(PortOf(server_->address()));
   constexpr std::string_view kRequest = "GET /collections HTTP/1.1\r\nHost: x\r\n\r\n";
   ASSERT_EQ(send(http1_client.get(), kRequest.data(), kRequest.size(), 0),
@@ -319,7 +320,7 @@ TEST_F(ServedCallsTest, RespondsToHttp1WithExplanation) {
 }
 
 // Some clients wait for the server's SETTINGS frame before they send anything.
-TEST_F(ServedCallsTest, SendsSettingsBeforeClientPreface) {
+TEST_F(EchoServerTest, SendsSettingsBeforeClientPreface) {
   const OwnedFd client = Connect(PortOf(server_->address()));
   char frame[9];
   ASSERT_EQ(recv(client.get(), frame, sizeof(frame), MSG_WAITALL), 9);
@@ -327,7 +328,7 @@ TEST_F(ServedCallsTest, SendsSettingsBeforeClientPreface) {
 }
 
 // Clients disconnect at various points while other threads serve their calls.
-TEST_F(ServedCallsTest, SurvivesClientDisconnectsAtAnyPoint) {
+TEST_F(EchoServerTest, SurvivesClientDisconnectsAtAnyPoint) {
   constexpr int kRounds = 60;
   std::vector<std::unique_ptr<Thread>> clients;
   for (int c = 0; c < 4; ++c) {
@@ -367,7 +368,7 @@ TEST_F(ServedCallsTest, SurvivesClientDisconnectsAtAnyPoint) {
   EXPECT_TRUE(Echo("still serving", &reply).ok());
 }
 
-TEST_F(ServedCallsTest, ChecksAndWatchesHealth) {
+TEST_F(EchoServerTest, ChecksAndWatchesHealth) {
   HealthCheckRequest request;
   HealthCheckResponse response;
   ASSERT_TRUE(Call("/grpc.health.v1.Health/Check", request, &response).ok());
@@ -403,7 +404,7 @@ TEST_F(ServedCallsTest, ChecksAndWatchesHealth) {
   stop.Join();
 }
 
-TEST_F(ServedCallsTest, ReflectionDescribesServices) {
+TEST_F(EchoServerTest, ReflectionDescribesServices) {
   using reflection::ServerReflectionRequest;
   using reflection::ServerReflectionResponse;
   for (const char* version : {"v1", "v1alpha"}) {

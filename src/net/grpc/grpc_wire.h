@@ -21,7 +21,7 @@ void WriteMessagePrefix(size_t bytes, char* prefix);
 
 // Returns true if `text` is a valid grpc-timeout header value, such as "1500m".
 bool IsGrpcTimeout(std::string_view text);
-// Returns nullopt if `text` is invalid or the timeout is too long to matter.
+// Returns nullopt if `text` is invalid or the timeout exceeds one year.
 std::optional<Duration> ParseGrpcTimeout(std::string_view text);
 // `timeout` must be positive. It may be rounded up.
 std::string FormatGrpcTimeout(Duration timeout);
@@ -58,13 +58,13 @@ class MessageAssembler {
     kComplete,
     // Terminal errors. The rest of the stream cannot be parsed.
     kTooLarge,
-    kCompressed,  // Unless AllowCompression was called.
+    kCompressed,  // The message is compressed, but AllowCompression was not called.
   };
 
   // `bytes_max` is the maximum message size.
   explicit MessageAssembler(size_t bytes_max) : bytes_max_(bytes_max) {}
 
-  // Accepts compressed messages from now on. They are returned as they are.
+  // Accepts compressed messages from now on. Take returns them still compressed.
   void AllowCompression() { allows_compression_ = true; }
 
   // Consumes bytes up to the end of the current message and returns the number consumed. Consumes

@@ -72,16 +72,17 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
     {
       MutexLock lock(mutex_);
       if (!ready_ || finished_ || writing_) return;
-      const auto now = is_known_service_ ? StatusOf(serving) : HealthResponse::SERVICE_UNKNOWN;
+      const auto serving_status =
+          is_known_service_ ? StatusOf(serving) : HealthResponse::SERVICE_UNKNOWN;
       finish = ended_;
       if (finish) {
         finished_ = true;
-      } else if (now == sent_) {
+      } else if (serving_status == last_sent_status_) {
         return;
       } else {
         writing_ = true;
-        sent_ = now;
-        response.set_status(now);
+        last_sent_status_ = serving_status;
+        response.set_status(serving_status);
       }
     }
     if (!finish) return StartWrite(response);
@@ -96,9 +97,9 @@ class HealthService::Watcher final : public StreamCall<HealthRequest, HealthResp
   bool is_known_service_ ABSL_GUARDED_BY(mutex_) = false;
   bool ready_ ABSL_GUARDED_BY(mutex_) = false;  // The request has been read.
   bool writing_ ABSL_GUARDED_BY(mutex_) = false;
-  bool ended_ ABSL_GUARDED_BY(mutex_) = false;
-  bool finished_ ABSL_GUARDED_BY(mutex_) = false;
-  HealthResponse::ServingStatus sent_ ABSL_GUARDED_BY(mutex_) = HealthResponse::UNKNOWN;
+  bool ended_ ABSL_GUARDED_BY(mutex_) = false;     // Finish once no write is pending.
+  bool finished_ ABSL_GUARDED_BY(mutex_) = false;  // Finish has been called.
+  HealthResponse::ServingStatus last_sent_status_ ABSL_GUARDED_BY(mutex_) = HealthResponse::UNKNOWN;
 };
 
 HealthService::HealthService(const std::vector<std::string>& services)

@@ -10,12 +10,12 @@ namespace vectron::net {
 namespace {
 
 constexpr std::chrono::seconds kLingerTimeMax{1};
-// How long a refused connection waits for a request that can carry the error.
+// How long a refused connection waits for a request so that it can respond with the error.
 constexpr std::chrono::seconds kRefusedTimeMax{2};
 
 // The response to a client that does not use HTTP/2. The client can parse it only if its request
 // arrived before the first tick, when the server has not sent any frames yet.
-constexpr std::string_view kNotHttp2 =
+constexpr std::string_view kHttp1ErrorResponse =
     "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nContent-Length: 57\r\n"
     "Connection: close\r\n\r\n"
     "This port speaks gRPC (HTTP/2). REST is on another port.\n";
@@ -72,7 +72,7 @@ void Http2Connection::OnReceived(std::string_view bytes) {
   }
   if (!session_.settings_received()) return;
   early_input_ = bytes;
-  dispatcher_ = options_.assign(session_.is_urgent());
+  dispatcher_ = options_.pick_dispatcher(session_.is_urgent());
   MoveTo(&dispatcher_->loop());
 }
 
@@ -81,7 +81,7 @@ void Http2Connection::OnMoved() { Receive(std::exchange(early_input_, {})); }
 void Http2Connection::Receive(std::string_view bytes) {
   if (!session_.Receive(bytes)) {
     session_.Close();
-    sends_http1_error_ = true;
+    http1_error_pending_ = true;
   }
   DispatchEvents();
 }
@@ -92,7 +92,7 @@ void Http2Connection::DispatchEvents() {
 
 void Http2Connection::TakeOutput(size_t bytes_max, std::string* out) {
   if (linger_until_.has_value()) return;
-  if (std::exchange(sends_http1_error_, false)) out->append(kNotHttp2);
+  if (std::exchange(http1_error_pending_, false)) out->append(kHttp1ErrorResponse);
   session_.Send(bytes_max, out);
 }
 

@@ -25,8 +25,8 @@ struct Http2ConnectionOptions {
   std::chrono::milliseconds request_timeout{0};
   std::shared_ptr<TlsContext> tls;
   ServerCall::Shared* calls = nullptr;
-  // Picks the loop for a connection that has finished its handshake.
-  std::function<CallDispatcher*(bool is_urgent)> assign;
+  // Picks the dispatcher, and thus the loop, for a connection that has finished its handshake.
+  std::function<CallDispatcher*(bool is_urgent)> pick_dispatcher;
 };
 
 // The server side of one client connection.
@@ -50,8 +50,8 @@ class Http2Connection final : public Http2Transport {
 
   using Http2Transport::loop;  // Thread-safe once there are calls.
   // Runs `action` on the session, and then schedules the resulting events and output.
-  template <typename Act>
-  void WithSession(Act&& action) {
+  template <typename Action>
+  void WithSession(Action&& action) {
     action(session_);
     DispatchEvents();
     ScheduleFlush();
@@ -84,9 +84,9 @@ class Http2Connection final : public Http2Transport {
 
   Http2Session session_;
   CallDispatcher* dispatcher_ = nullptr;  // Null during the handshake.
-  std::string early_input_;               // What followed the SETTINGS frame on the accept loop.
+  std::string early_input_;               // Bytes read on the accept loop after the SETTINGS frame.
   bool is_refused_ = false;
-  bool sends_http1_error_ = false;
+  bool http1_error_pending_ = false;
   TimePoint last_received_at_;  // Time of the last tick that saw new data.
   TimePoint pinged_at_;
   bool ping_outstanding_ = false;  // A ping was sent after data last arrived.

@@ -21,14 +21,15 @@ constexpr int32_t kConnectionWindowBytes = 16 << 20;
 constexpr uint64_t kResetBurst = 10'000;
 constexpr uint64_t kResetRate = 1'000;
 // Maximum number of outbound frames queued for a client that does not read.
-constexpr size_t kQueueMax = 4'096;
+constexpr size_t kOutboundFramesMax = 4'096;
 // Requests up to this size are exempt from `received_bytes_max`.
-constexpr size_t kSmallBytes = 64 << 10;
-// nghttp2 cannot send a 64 KiB header block, and clients accept only 8 KiB.
+constexpr size_t kSmallRequestBytes = 64 << 10;
+// Size limits for the status headers. nghttp2 cannot send a 64 KiB header block, and clients accept
+// only 8 KiB.
 constexpr size_t kStatusMessageBytesMax = 1'536;
 constexpr size_t kStatusDetailsBytesMax = 6'000;
 
-void SetUp(nghttp2_option* option) {
+void ConfigureNghttp2(nghttp2_option* option) {
   // Flow control is manual. The window reopens as handlers consume data.
   nghttp2_option_set_no_auto_window_update(option, 1);
   nghttp2_option_set_no_closed_streams(option, 1);
@@ -39,51 +40,52 @@ void SetUp(nghttp2_option* option) {
 
 // Callbacks that nghttp2 invokes from within Receive and Send.
 struct Http2Session::Callbacks {
-  static Http2Session& Of(void* session) { return *static_cast<Http2Session*>(session); }
+  static Http2Session& SessionOf(void* session) { return *static_cast<Http2Session*>(session); }
 
   static int OnBeginHeaders(nghttp2_session*, const nghttp2_frame*, void* self) {
-    Of(self).head_ = {};
+    SessionOf(self).headers_ = {};
     return 0;
   }
   static int OnHeader(nghttp2_session*, const nghttp2_frame*, const uint8_t* name,
                       size_t name_bytes, const uint8_t* value, size_t value_bytes, uint8_t,
                       void* self) {
-    Of(self).OnHeader(ToView(name, name_bytes), ToView(value, value_bytes));
+    SessionOf(self).OnHeader(ToView(name, name_bytes), ToView(value, value_bytes));
     return 0;
   }
   static int OnData(nghttp2_session*, uint8_t, int32_t id, const uint8_t* bytes, size_t size,
                     void* self) {
-    Of(self).OnData(id, ToView(bytes, size));
+    SessionOf(self).OnData(id, ToView(bytes, size));
     return 0;
   }
   static int OnFrame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
     const nghttp2_frame_hd& head = frame->hd;
-    if (head.type == NGHTTP2_SETTINGS) Of(self).OnSettings(frame->settings);
+    if (head.type == NGHTTP2_SETTINGS) SessionOf(self).OnSettings(frame->settings);
     if (head.type == NGHTTP2_HEADERS && frame->headers.cat == NGHTTP2_HCAT_REQUEST) {
-      Of(self).OnRequestHeaders(head.stream_id);
+      SessionOf(self).OnRequestHeaders(head.stream_id);
     }
     const bool may_end = head.type == NGHTTP2_HEADERS || head.type == NGHTTP2_DATA;
-    if (may_end && (head.flags & NGHTTP2_FLAG_END_STREAM)) Of(self).OnInputEnd(head.stream_id);
+    if (may_end && (head.flags & NGHTTP2_FLAG_END_STREAM))
+      SessionOf(self).OnInputEnd(head.stream_id);
     return 0;
   }
   static int OnFrameSent(nghttp2_session*, const nghttp2_frame* frame, void* self) {
     const nghttp2_frame_hd& head = frame->hd;
     if (head.type == NGHTTP2_HEADERS && (head.flags & NGHTTP2_FLAG_END_STREAM)) {
-      Of(self).OnEndSent(head.stream_id);
+      SessionOf(self).OnEndStreamSent(head.stream_id);
     }
     return 0;
   }
   static int OnFrameNotSent(nghttp2_session*, const nghttp2_frame* frame, int, void* self) {
-    if (frame->hd.type == NGHTTP2_HEADERS) Of(self).OnHeadersNotSent(frame->hd.stream_id);
+    if (frame->hd.type == NGHTTP2_HEADERS) SessionOf(self).OnHeadersNotSent(frame->hd.stream_id);
     return 0;
   }
   static int OnStreamClosed(nghttp2_session*, int32_t id, uint32_t, void* self) {
-    Of(self).OnStreamClosed(id);
+    SessionOf(self).OnStreamClosed(id);
     return 0;
   }
   static ssize_t ReadResponse(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
                               uint32_t* flags, nghttp2_data_source*, void* self) {
-    return Of(self).ReadResponse(id, out, bytes_max, flags);
+    return SessionOf(self).ReadResponse(id, out, bytes_max, flags);
   }
 
   static const nghttp2_session_callbacks* All() {
@@ -105,7 +107,7 @@ struct Http2Session::Callbacks {
     static const nghttp2_option* const options = [] {
       nghttp2_option* created = nullptr;
       VECTRON_CHECK(nghttp2_option_new(&created) == 0);
-      SetUp(created);
+      ConfigureNghttp2(created);
       return created;
     }();
     return options;
@@ -162,7 +164,8 @@ bool Http2Session::IsFinished() const {
 }
 
 bool Http2Session::IsCongested() const {
-  return http_ != nullptr && nghttp2_session_get_outbound_queue_size(http_.get()) > kQueueMax;
+  return http_ != nullptr &&
+         nghttp2_session_get_outbound_queue_size(http_.get()) > kOutboundFramesMax;
 }
 
 // Requests -------------------------------------------------------------------
@@ -176,24 +179,24 @@ void Http2Session::OnSettings(const nghttp2_settings& settings) {
 
 void Http2Session::OnHeader(std::string_view name, std::string_view value) {
   // Header list size as defined by RFC 9113.
-  head_.bytes += name.size() + value.size() + 32;
-  if (head_.bytes > kHeaderListBytesMax) return;
+  headers_.bytes += name.size() + value.size() + 32;
+  if (headers_.bytes > kHeaderListBytesMax) return;
   if (name == ":path") {
-    head_.path = value;
+    headers_.path = value;
   } else if (name == ":method") {
-    head_.verb = value;
+    headers_.http_method = value;
   } else if (name == kClusterHeader) {
-    head_.cluster_id = value;
+    headers_.cluster_id = value;
   } else if (name == "api-key") {
-    head_.api_key = value;
+    headers_.api_key = value;
   } else if (name == "authorization") {
-    head_.authorization = value;
+    headers_.authorization = value;
   } else if (name == "content-type") {
-    head_.content_type = value;
+    headers_.content_type = value;
   } else if (name == "grpc-timeout") {
-    head_.timeout = value;
+    headers_.timeout = value;
   } else if (name == "grpc-encoding") {
-    head_.has_known_encoding = value == "gzip" || value == "deflate";
+    headers_.has_known_encoding = value == "gzip" || value == "deflate";
   }
 }
 
@@ -204,18 +207,18 @@ void Http2Session::OnRequestHeaders(int32_t id) {
     refusal_sent_ = true;
     return SubmitStatus(id, *refusal_, /*is_trailer=*/false);
   }
-  if (head_.bytes > kHeaderListBytesMax) return RejectWithHttpStatus(id, "431");
-  if (head_.verb != "POST") return RejectWithHttpStatus(id, "405");
-  const std::string_view type = head_.content_type;
+  if (headers_.bytes > kHeaderListBytesMax) return RejectWithHttpStatus(id, "431");
+  if (headers_.http_method != "POST") return RejectWithHttpStatus(id, "405");
+  const std::string_view type = headers_.content_type;
   const bool is_grpc = type.starts_with(kContentType) &&
                        (type.size() == kContentType.size() || type[kContentType.size()] == '+' ||
                         type[kContentType.size()] == ';');
   if (!is_grpc) return RejectWithHttpStatus(id, "415");
   if (nghttp2_session_find_stream(http_.get(), id) == nullptr) return;
   std::optional<Duration> timeout;
-  if (head_.timeout.has_value()) {
-    timeout = ParseGrpcTimeout(*head_.timeout);
-    if (!timeout.has_value() && !IsGrpcTimeout(*head_.timeout)) {
+  if (headers_.timeout.has_value()) {
+    timeout = ParseGrpcTimeout(*headers_.timeout);
+    if (!timeout.has_value() && !IsGrpcTimeout(*headers_.timeout)) {
       return SubmitStatus(id, ToGrpcStatus(InvalidArgument("invalid grpc-timeout header")), false);
     }
   }
@@ -225,11 +228,11 @@ void Http2Session::OnRequestHeaders(int32_t id) {
         false);
   }
   Http2Stream* const stream =
-      accept_(id, {std::move(head_.path), timeout, std::move(head_.cluster_id),
-                   std::move(head_.api_key), std::move(head_.authorization)});
+      accept_(id, {std::move(headers_.path), timeout, std::move(headers_.cluster_id),
+                   std::move(headers_.api_key), std::move(headers_.authorization)});
   if (stream == nullptr) return RefuseStream(id);
   if (timeout.has_value()) stream->deadline_ = stream->opened_at_ + *timeout;
-  if (head_.has_known_encoding) stream->assembler_.AllowCompression();
+  if (headers_.has_known_encoding) stream->assembler_.AllowCompression();
   streams_.insert(stream);
   VECTRON_CHECK(nghttp2_session_set_stream_user_data(http_.get(), id, stream) == 0);
   Emit(CallEvent::Kind::kAccepted, stream);
@@ -240,7 +243,7 @@ void Http2Session::RefuseStream(int32_t id) {
   nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_REFUSED_STREAM);
 }
 
-// Sends a plain HTTP error. A gRPC client never sends such a request.
+// Responds with a plain HTTP error to a request that is not valid gRPC.
 void Http2Session::RejectWithHttpStatus(int32_t id, const char* http_status) {
   const nghttp2_nv header = Header(":status", http_status);
   nghttp2_submit_response(http_.get(), id, &header, 1, nullptr);
@@ -262,19 +265,19 @@ void Http2Session::OnData(int32_t id, std::string_view bytes) {
   stream->pending_.append(bytes.substr(consumed));
   UpdateBufferedBytes(stream);
   if (received_bytes_.load(std::memory_order_relaxed) > options_.received_bytes_max &&
-      stream->counted_bytes_ > kSmallBytes) {
+      stream->counted_bytes_ > kSmallRequestBytes) {
     return Fail(stream, MakeError(Reason::kOverloaded,
                                   fmt::format("buffered requests exceed the limit of {} bytes",
                                               options_.received_bytes_max)));
   }
-  Advance(stream);
+  ProcessInput(stream);
 }
 
 void Http2Session::OnInputEnd(int32_t id) {
   Http2Stream* const stream = Find(id);
   if (stream == nullptr || stream->input_ended_) return;
   stream->input_ended_ = true;
-  Advance(stream);
+  ProcessInput(stream);
 }
 
 size_t Http2Session::Feed(Http2Stream* stream, std::string_view bytes) {
@@ -297,7 +300,7 @@ void Http2Session::UpdateBufferedBytes(Http2Stream* stream) {
   stream->counted_bytes_ = bytes;
 }
 
-void Http2Session::Advance(Http2Stream* stream) {
+void Http2Session::ProcessInput(Http2Stream* stream) {
   using State = MessageAssembler::State;
   MessageAssembler& assembler = stream->assembler_;
   if (ShouldAssembleInput(*stream) && assembler.state() == State::kIncomplete) FeedPending(stream);
@@ -364,7 +367,7 @@ void Http2Session::Read(Http2Stream* stream, std::string* message) {
     return Emit(CallEvent::Kind::kReadFailed, stream);
   }
   stream->read_target_ = message;
-  Advance(stream);
+  ProcessInput(stream);
 }
 
 // Responses ------------------------------------------------------------------
@@ -444,7 +447,7 @@ ssize_t Http2Session::ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, u
     const auto end = pending_trailers_.find(id);
     // Without a saved status, the stream was aborted in mid-message and RST_STREAM is queued.
     if (end == pending_trailers_.end()) return NGHTTP2_ERR_TEMPORAL_CALLBACK_FAILURE;
-    SubmitEnd(id, end->second, flags);
+    SubmitTrailers(id, end->second, flags);
     pending_trailers_.erase(end);
     return 0;
   }
@@ -455,14 +458,14 @@ ssize_t Http2Session::ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, u
     Emit(CallEvent::Kind::kWritten, stream);
   }
   if (stream->is_finishing_) {
-    SubmitEnd(id, stream->status_, flags);
+    SubmitTrailers(id, stream->status_, flags);
     return static_cast<ssize_t>(bytes);
   }
   if (bytes == 0) return NGHTTP2_ERR_DEFERRED;
   return static_cast<ssize_t>(bytes);
 }
 
-void Http2Session::SubmitEnd(int32_t id, const grpc::Status& status, uint32_t* flags) {
+void Http2Session::SubmitTrailers(int32_t id, const grpc::Status& status, uint32_t* flags) {
   *flags |= NGHTTP2_DATA_FLAG_EOF | NGHTTP2_DATA_FLAG_NO_END_STREAM;
   SubmitStatus(id, status, /*is_trailer=*/true);
 }
@@ -471,7 +474,7 @@ void Http2Session::OnHeadersNotSent(int32_t id) {
   nghttp2_submit_rst_stream(http_.get(), NGHTTP2_FLAG_NONE, id, NGHTTP2_INTERNAL_ERROR);
 }
 
-void Http2Session::OnEndSent(int32_t id) {
+void Http2Session::OnEndStreamSent(int32_t id) {
   Http2Stream* const stream = Find(id);
   if (stream != nullptr) stream->end_stream_sent_ = true;
   // Ask the client to stop sending, unless it has already finished (RFC 9113, section 8.1).
@@ -519,15 +522,16 @@ bool Http2Session::IsRequestStalled(Http2Stream* stream, TimePoint now, Duration
 }
 
 void Http2Session::AbortTimedOut(TimePoint now, Duration request_timeout) {
-  const auto is_due = [&](const Http2Stream* stream) { return stream->deadline_ <= now; };
-  std::vector<Http2Stream*> late;
+  const auto is_expired = [&](const Http2Stream* stream) { return stream->deadline_ <= now; };
+  std::vector<Http2Stream*> timed_out;
   for (Http2Stream* stream : streams_) {
-    if (is_due(stream) || IsRequestStalled(stream, now, request_timeout)) late.push_back(stream);
+    if (is_expired(stream) || IsRequestStalled(stream, now, request_timeout))
+      timed_out.push_back(stream);
   }
-  if (late.empty()) return;
-  const grpc::Status due(grpc::StatusCode::DEADLINE_EXCEEDED, "deadline exceeded");
+  if (timed_out.empty()) return;
+  const grpc::Status expired(grpc::StatusCode::DEADLINE_EXCEEDED, "deadline exceeded");
   const grpc::Status stalled(grpc::StatusCode::CANCELLED, "the request took too long to arrive");
-  for (Http2Stream* stream : late) Abort(stream, is_due(stream) ? due : stalled);
+  for (Http2Stream* stream : timed_out) Abort(stream, is_expired(stream) ? expired : stalled);
 }
 
 void Http2Session::AbortAll(const grpc::Status& status) {

@@ -60,7 +60,7 @@ class Http2Stream {
   MessageAssembler assembler_;
   std::string pending_;
   size_t pending_begin_ = 0;  // Offset of the first unconsumed byte.
-  // Bytes in assembler_ and pending_ that are charged to the server-wide total.
+  // Bytes in assembler_ and pending_ that are included in the server-wide `received_bytes`.
   size_t counted_bytes_ = 0;
   std::string* read_target_ = nullptr;  // Destination of the pending Read.
   bool read_compressed_ = false;
@@ -176,9 +176,9 @@ class Http2Session {
  private:
   struct Callbacks;
   // The request headers being received. HTTP/2 does not interleave header blocks, so one suffices.
-  struct Head {
+  struct RequestHeaders {
     std::string path;
-    std::string verb;
+    std::string http_method;
     std::string content_type;
     std::string cluster_id;
     std::string api_key;
@@ -196,14 +196,14 @@ class Http2Session {
   void OnData(int32_t id, std::string_view bytes);
   void OnInputEnd(int32_t id);
   void OnStreamClosed(int32_t id);
-  void OnEndSent(int32_t id);
+  void OnEndStreamSent(int32_t id);
   // Called when nghttp2 failed to send a HEADERS frame.
   void OnHeadersNotSent(int32_t id);
   ssize_t ReadResponse(int32_t id, uint8_t* out, size_t bytes_max, uint32_t* flags);
 
   Http2Stream* Find(int32_t id) const;
   // Assembles buffered input into messages and delivers them to the call.
-  void Advance(Http2Stream* stream);
+  void ProcessInput(Http2Stream* stream);
   static bool ShouldAssembleInput(const Http2Stream& stream);
   static bool IsRequestStalled(Http2Stream* stream, TimePoint now, Duration request_timeout);
   void FeedPending(Http2Stream* stream);
@@ -215,7 +215,7 @@ class Http2Session {
   void SubmitResponse(Http2Stream* stream, std::string message);
   void SubmitStatus(int32_t id, const grpc::Status& status, bool is_trailer);
   // Submits the trailers after the last message. Called from ReadResponse.
-  void SubmitEnd(int32_t id, const grpc::Status& status, uint32_t* flags);
+  void SubmitTrailers(int32_t id, const grpc::Status& status, uint32_t* flags);
   // Aborts the stream. Sends `status`, or RST_STREAM if a message was partially sent.
   void Abort(Http2Stream* stream, const grpc::Status& status);
   // Detaches the stream from the nghttp2 session and emits its final event.
@@ -234,7 +234,7 @@ class Http2Session {
   bool refusal_sent_ = false;
   bool goaway_sent_ = false;
   bool is_failed_ = false;
-  Head head_;
+  RequestHeaders headers_;
   absl::flat_hash_set<Http2Stream*> streams_;  // Open streams.
   // The statuses of aborted streams whose trailers have not been sent yet.
   absl::flat_hash_map<int32_t, grpc::Status> pending_trailers_;

@@ -100,12 +100,12 @@ TEST_F(Http2SessionTest, ServesACall) {
   EXPECT_EQ(call.head.method, kEcho);
   EXPECT_EQ(call.head.timeout, std::chrono::milliseconds(1500));
   EXPECT_EQ(Read(&call), "hello");
-  session_.WriteAndFinish(&call.stream, "answer");
+  session_.WriteAndFinish(&call.stream, "response");
   Exchange();
   const Http2Peer::Response& response = peer_.response(id);
   EXPECT_EQ(response.headers.at(":status"), "200");
   EXPECT_EQ(response.headers.at("content-type"), "application/grpc");
-  EXPECT_EQ(response.body, Framed("answer"));
+  EXPECT_EQ(response.body, Framed("response"));
   EXPECT_EQ(response.headers.at("grpc-status"), "0");
   EXPECT_TRUE(response.closed);
   EXPECT_EQ(response.error, 0u);
@@ -312,7 +312,7 @@ TEST_F(Http2SessionTest, CloseAbortsInFlightCall) {
 TEST_F(Http2SessionTest, AbortsTimedOutCalls) {
   auto headers = Http2Peer::GrpcHeaders(kEcho);
   headers.emplace_back("grpc-timeout", "10S");
-  const int32_t due = peer_.Request(headers, Framed("x"));
+  const int32_t expired = peer_.Request(headers, Framed("x"));
   const int32_t stalled = peer_.Request(Http2Peer::GrpcHeaders(kEcho), "\0\0", true);
   const int32_t valid_stream = peer_.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"), true);
   Exchange();
@@ -322,7 +322,7 @@ TEST_F(Http2SessionTest, AbortsTimedOutCalls) {
   EXPECT_EQ(session_.call_count(), 3u);
   session_.AbortTimedOut(now + std::chrono::seconds(20), std::chrono::seconds(15));
   Exchange();
-  EXPECT_EQ(peer_.response(due).headers.at("grpc-status"), "4");
+  EXPECT_EQ(peer_.response(expired).headers.at("grpc-status"), "4");
   EXPECT_EQ(peer_.response(stalled).headers.at("grpc-status"), "1");
   EXPECT_EQ(Accepted(0).events.back(), Kind::kAborted);
   EXPECT_EQ(Accepted(1).events.back(), Kind::kAborted);
@@ -417,11 +417,11 @@ TEST_F(Http2SessionTest, AbortedStreamSendsStatusAfterMessages) {
   EXPECT_EQ(Read(&Accepted()), "1");
   session_.Write(&Accepted().stream, "one");
   Exchange();
-  session_.AbortAll({grpc::StatusCode::UNAVAILABLE, "stops"});
+  session_.AbortAll({grpc::StatusCode::UNAVAILABLE, "stopping"});
   Exchange();
   EXPECT_EQ(peer_.response(id).body, Framed("one"));
   EXPECT_EQ(peer_.response(id).headers.at("grpc-status"), "14");
-  EXPECT_EQ(peer_.response(id).headers.at("grpc-message"), "stops");
+  EXPECT_EQ(peer_.response(id).headers.at("grpc-message"), "stopping");
   EXPECT_TRUE(peer_.response(id).closed);
 }
 
@@ -431,13 +431,13 @@ TEST_F(Http2SessionTest, ValidatesTimeoutHeader) {
     headers.emplace_back("grpc-timeout", timeout);
     return headers;
   };
-  const int32_t none = peer_.Request(headers_with("-5m"), Framed("x"));
+  const int32_t invalid = peer_.Request(headers_with("-5m"), Framed("x"));
   const int32_t expired_stream = peer_.Request(headers_with("0m"), Framed("x"));
-  const int32_t far = peer_.Request(headers_with("99999999H"), Framed("x"));
+  const int32_t very_long = peer_.Request(headers_with("99999999H"), Framed("x"));
   Exchange();
-  EXPECT_EQ(peer_.response(none).headers.at("grpc-status"), "3");
+  EXPECT_EQ(peer_.response(invalid).headers.at("grpc-status"), "3");
   EXPECT_EQ(peer_.response(expired_stream).headers.at("grpc-status"), "4");
-  EXPECT_FALSE(peer_.response(far).ended);
+  EXPECT_FALSE(peer_.response(very_long).ended);
   ASSERT_EQ(calls_.size(), 1u);
   EXPECT_EQ(Accepted().head.timeout, std::nullopt);
 }
@@ -506,7 +506,7 @@ TEST(TinyWindowTest, SendsResponseThroughTinyWindow) {
     Http2Peer peer(window);
     const int32_t id = peer.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
     ASSERT_TRUE(session.Receive(peer.Take()));
-    session.WriteAndFinish(&call->stream, "the answer");
+    session.WriteAndFinish(&call->stream, "the response");
     for (int i = 0; i < 40 && !peer.response(id).closed; ++i) {
       std::string out;
       session.Send(1'000, &out);
@@ -514,7 +514,7 @@ TEST(TinyWindowTest, SendsResponseThroughTinyWindow) {
       peer.OpenWindow(id, static_cast<int>(window));
       ASSERT_TRUE(session.Receive(peer.Take()));
     }
-    EXPECT_EQ(peer.response(id).body, Framed("the answer")) << window;
+    EXPECT_EQ(peer.response(id).body, Framed("the response")) << window;
     EXPECT_EQ(peer.response(id).headers.at("grpc-status"), "0");
     session.Close();
   }
@@ -526,7 +526,7 @@ TEST_F(SmallWindowHttp2SessionTest, AbortResetsPartiallySentResponse) {
   Call& call = Accepted();
   session_.WriteAndFinish(&call.stream, std::string(3'000, 'y'));
   Exchange();
-  session_.AbortAll({grpc::StatusCode::UNAVAILABLE, "stops"});
+  session_.AbortAll({grpc::StatusCode::UNAVAILABLE, "stopping"});
   Exchange();
   EXPECT_EQ(call.events.back(), Kind::kAborted);
   EXPECT_TRUE(peer_.response(id).closed);

@@ -76,7 +76,7 @@ void Http2Transport::ScheduleFlush() {
 
 void Http2Transport::Flush() {
   if (!is_open() || !output_.empty()) return;
-  if (next_loop_ != nullptr) return Move();
+  if (next_loop_ != nullptr) return MoveToNextLoop();
   TakeOutput(kTransferBytes, &output_);
   if (!output_.empty()) {
     Write();
@@ -100,7 +100,7 @@ void Http2Transport::Write() {
 }
 
 // No read, write or flush is pending here, so nothing on the old loop refers to the connection.
-void Http2Transport::Move() {
+void Http2Transport::MoveToNextLoop() {
   const Status moved = stream_->MoveTo(next_loop_);
   if (!moved.ok()) return Fail(std::string(moved.message()));
   timer_.reset();

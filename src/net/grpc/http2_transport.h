@@ -63,7 +63,7 @@ class Http2Transport : public Connection {
   void Read();
   void Flush();
   void Write();
-  void Move();
+  void MoveToNextLoop();
 
   EventLoop* loop_;
   EventLoop* next_loop_ = nullptr;

@@ -107,8 +107,8 @@ class ServerCall {
  public:
   // State shared by all calls of a server. Must outlive them.
   struct Shared {
-    Shared(size_t calls_max, size_t responses_bytes_max)
-        : calls_max(calls_max), unread_responses(responses_bytes_max) {}
+    Shared(size_t calls_max, size_t total_response_bytes_max)
+        : calls_max(calls_max), unread_responses(total_response_bytes_max) {}
 
     const size_t calls_max;
     InFlightCalls live;  // Counts each call from acceptance to destruction.

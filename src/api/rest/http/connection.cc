@@ -164,7 +164,7 @@ void HttpConnection::ReleaseBodyBytes() {
 bool HttpConnection::ReserveResponseBytes(size_t bytes) {
   const size_t others = context_->responses_bytes.fetch_add(bytes);
   response_reserved_bytes_ = bytes;
-  return others == 0 || others + bytes <= context_->options.responses_bytes_max;
+  return others == 0 || others + bytes <= context_->options.total_response_bytes_max;
 }
 
 void HttpConnection::ReleaseResponseBytes() {
@@ -472,7 +472,7 @@ void HttpConnection::Write(HttpResponse response) {
         MakeError(Reason::kOverloaded,
                   fmt::format(
                       "the server is overloaded: responses not yet read by clients exceed {} bytes",
-                      context_->options.responses_bytes_max)),
+                      context_->options.total_response_bytes_max)),
         0);
     context_->options.on_rejected(response.status);
   }

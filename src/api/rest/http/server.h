@@ -35,7 +35,7 @@ struct HttpServerOptions {
   // Limit on the total size of responses that clients have not read yet. A response over 64 KiB
   // that exceeds it is replaced by a 429, unless it is the only one. Errors are always sent,
   // because they may report the outcome of a write.
-  size_t responses_bytes_max = 512 << 20;
+  size_t total_response_bytes_max = 512 << 20;
 
   // An idle connection is closed after this time.
   std::chrono::milliseconds idle_timeout{75'000};

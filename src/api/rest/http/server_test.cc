@@ -425,7 +425,7 @@ TEST_F(HttpServerTest, WriteTimeoutFiresWhenClientMakesNoProgress) {
 }
 
 TEST_F(HttpServerTest, LimitsTotalSizeOfUnreadResponses) {
-  Start({.responses_bytes_max = 48 << 20});  // One and a half large responses.
+  Start({.total_response_bytes_max = 48 << 20});  // One and a half large responses.
   auto first = Connect();
   ASSERT_TRUE(first->Send(MakeRequest("GET", "/large", "")));
   ASSERT_TRUE(first->Peek());
@@ -448,7 +448,7 @@ TEST_F(HttpServerTest, LimitsTotalSizeOfUnreadResponses) {
 }
 
 TEST_F(HttpServerTest, SendsSingleResponseLargerThanLimit) {
-  Start({.responses_bytes_max = 1 << 20});
+  Start({.total_response_bytes_max = 1 << 20});
   EXPECT_EQ(Connect()->Do("GET", "/large").body.size(), 32u << 20);
 }
 

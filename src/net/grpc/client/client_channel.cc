@@ -37,8 +37,9 @@ StatusOr<std::shared_ptr<ClientChannel>> ClientChannel::Make(const ClientChannel
   return std::shared_ptr<ClientChannel>(new ClientChannel(options, std::move(host_port), loop));
 }
 
-ClientChannel::ClientChannel(const ClientChannelOptions& options, HostPort where, ClientLoop* loop)
-    : options_(options), host_port_(std::move(where)), loop_(*loop) {}
+ClientChannel::ClientChannel(const ClientChannelOptions& options, HostPort host_port,
+                             ClientLoop* loop)
+    : options_(options), host_port_(std::move(host_port)), loop_(*loop) {}
 
 void ClientChannel::Start(std::shared_ptr<ClientCall> call) {
   if (loop_.IsThisThread()) return StartOnLoop(std::move(call));
@@ -54,7 +55,7 @@ void ClientChannel::StartOnLoop(std::shared_ptr<ClientCall> call) {
   connection_ = nullptr;
   const Status status = ConnectForCall();
   if (!status.ok()) return call->OnEnd(NotSent(status));
-  waiting_.push_back(std::move(call));
+  waiting_calls_.push_back(std::move(call));
 }
 
 Status ClientChannel::ConnectForCall() {
@@ -64,10 +65,10 @@ Status ClientChannel::ConnectForCall() {
   const bool is_retry_due = !failed_recently || now - failed_at_ >= options_.retry_delay;
   if (is_retry_due && !std::exchange(is_connecting_, true)) PostConnect();
   if (failed_recently) return failure_;
-  if (waiting_.size() < options_.waiting_calls_max) return OkStatus();
-  return MakeError(
-      Reason::kUnavailable,
-      fmt::format("{}: {} calls are already waiting for a connection", address(), waiting_.size()));
+  if (waiting_calls_.size() < options_.waiting_calls_max) return OkStatus();
+  return MakeError(Reason::kUnavailable,
+                   fmt::format("{}: {} calls are already waiting for a connection", address(),
+                               waiting_calls_.size()));
 }
 
 bool ClientChannel::CheckHealth() {
@@ -98,11 +99,11 @@ void ClientChannel::Connect() {
   if (is_closed_) return;
   options_.resolver->Refresh(host_port_.host);
   attempt_ = Attempt{.lookup_deadline = SystemClock().Now() + options_.connection.connect_timeout};
-  Advance();
-  if (!std::exchange(is_sweeping_, true)) SweepWaiting();
+  AdvanceAttempt();
+  if (!std::exchange(is_sweeping_, true)) SweepWaitingCalls();
 }
 
-void ClientChannel::Advance() {
+void ClientChannel::AdvanceAttempt() {
   if (!attempt_.has_value()) return;
   const TimePoint now = SystemClock().Now();
   const Resolver::Candidates candidates = options_.resolver->Find(host_port_.host);
@@ -175,7 +176,7 @@ void ClientChannel::OnVerified(const ConnectionPtr& connection, const Status& ve
   if (!verify_result.ok()) {
     RecordDialError(ip, std::string(verify_result.message()));
     CloseLater(connection);
-    return Advance();
+    return AdvanceAttempt();
   }
   EndAttempt();
   {
@@ -184,13 +185,13 @@ void ClientChannel::OnVerified(const ConnectionPtr& connection, const Status& ve
     failure_ = OkStatus();
   }
   connection_ = connection;
-  for (auto& call : std::exchange(waiting_, {})) StartOnLoop(std::move(call));
+  for (auto& call : std::exchange(waiting_calls_, {})) StartOnLoop(std::move(call));
 }
 
 void ClientChannel::OnClosed(const ConnectionPtr& connection, const Status& cause) {
   if (IsPending(connection)) {
     RecordDialError(attempt_->pending.extract(connection).mapped(), connection->close_reason());
-    return Advance();
+    return AdvanceAttempt();
   }
   if (connection_ != connection) return;
   connection_ = nullptr;
@@ -209,11 +210,11 @@ void ClientChannel::OnFailed(const Status& cause) {
     failure_ = cause;
     failed_at_ = SystemClock().Now();
   }
-  for (const auto& call : std::exchange(waiting_, {})) call->OnEnd(NotSent(cause));
+  for (const auto& call : std::exchange(waiting_calls_, {})) call->OnEnd(NotSent(cause));
 }
 
-void ClientChannel::SweepWaiting() {
-  Advance();
+void ClientChannel::SweepWaitingCalls() {
+  AdvanceAttempt();
   const TimePoint now = SystemClock().Now();
   std::vector<std::pair<std::shared_ptr<ClientCall>, grpc::Status>> expired;
   {
@@ -221,7 +222,7 @@ void ClientChannel::SweepWaiting() {
     is_sweeping_ = is_connecting_;
   }
   if (!is_sweeping_) return;
-  std::erase_if(waiting_, [&](const std::shared_ptr<ClientCall>& call) {
+  std::erase_if(waiting_calls_, [&](const std::shared_ptr<ClientCall>& call) {
     std::optional<grpc::Status> cause = call->CheckExpired(now);
     if (!cause.has_value()) return false;
     expired.emplace_back(call, *std::move(cause));
@@ -231,7 +232,7 @@ void ClientChannel::SweepWaiting() {
   // A stopping loop drops its delayed tasks. The Responder then reports an error, so the waiting
   // calls still end.
   auto next = std::make_shared<Responder<bool>>([self = shared_from_this()](StatusOr<bool> fired) {
-    if (fired.ok()) return self->SweepWaiting();
+    if (fired.ok()) return self->SweepWaitingCalls();
     self->is_sweeping_ = false;
     self->EndAttempt();
     self->OnFailed(ShuttingDown());

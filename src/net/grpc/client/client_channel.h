@@ -20,7 +20,7 @@
 
 namespace vectron::net {
 
-// A unary call that a new connection must pass before it carries any other. Thread-safe.
+// A unary call that verifies a new connection before it is used for other calls. Thread-safe.
 class ClientHandshake {
  public:
   virtual ~ClientHandshake() = default;
@@ -73,7 +73,7 @@ class ClientChannel final : public ClientConnection::Owner,
     std::vector<std::string> errors;
   };
 
-  ClientChannel(const ClientChannelOptions& options, HostPort where, ClientLoop* loop);
+  ClientChannel(const ClientChannelOptions& options, HostPort host_port, ClientLoop* loop);
 
   // ClientConnection::Owner
   void OnReady(const ConnectionPtr& connection) override;
@@ -88,7 +88,7 @@ class ClientChannel final : public ClientConnection::Owner,
   // Starts one connection attempt across all addresses of the host. Loop thread only.
   void Connect();
   // Dials the next address when it is due, and fails the attempt when none is left.
-  void Advance();
+  void AdvanceAttempt();
   void Dial(const std::string& ip);
   bool IsPending(const ConnectionPtr& connection) const;
   void OnVerified(const ConnectionPtr& connection, const Status& verify_result);
@@ -97,7 +97,7 @@ class ClientChannel final : public ClientConnection::Owner,
   void CloseLater(const ConnectionPtr& connection);
   void OnFailed(const Status& cause);
   // Runs periodically while connecting. Fails expired waiting calls and advances the attempt.
-  void SweepWaiting();
+  void SweepWaitingCalls();
 
   const ClientChannelOptions options_;
   const HostPort host_port_;
@@ -106,12 +106,12 @@ class ClientChannel final : public ClientConnection::Owner,
   std::atomic<bool> is_closed_{false};
   Mutex mutex_;
   bool is_connecting_ ABSL_GUARDED_BY(mutex_) = false;
-  Status failure_ ABSL_GUARDED_BY(mutex_);  // Result of the last attempt.
+  Status failure_ ABSL_GUARDED_BY(mutex_);  // OK, or the last connect or keepalive error.
   TimePoint failed_at_ ABSL_GUARDED_BY(mutex_);
 
   // Accessed only by the loop thread.
   ConnectionPtr connection_;  // The established connection, or null.
-  std::vector<std::shared_ptr<ClientCall>> waiting_;
+  std::vector<std::shared_ptr<ClientCall>> waiting_calls_;
   std::optional<Attempt> attempt_;
   bool is_sweeping_ = false;
 };

@@ -100,14 +100,14 @@ class ClientChannelTest : public ::testing::Test {
   }
 
   // Uses long timeouts, because a server on a loaded machine can be slow to respond.
-  static ClientChannelOptions LongTimeouts() {
+  static ClientChannelOptions OptionsWithLongTimeouts() {
     ClientChannelOptions options;
     options.connection.keepalive_timeout = std::chrono::minutes(10);
     options.connection.connect_timeout = std::chrono::minutes(10);
     return options;
   }
-  std::shared_ptr<ClientChannel> MakeChannel(const std::string& address,
-                                             ClientChannelOptions options = LongTimeouts()) {
+  std::shared_ptr<ClientChannel> MakeChannel(
+      const std::string& address, ClientChannelOptions options = OptionsWithLongTimeouts()) {
     options.connection.address = address;
     auto channel = ClientChannel::Make(options, loop_.get());
     EXPECT_TRUE(channel.ok()) << channel.status();
@@ -172,8 +172,8 @@ TEST_F(ClientChannelTest, PropagatesErrorDetails) {
   const auto channel = MakeChannel(address_);
   const CallResult result = Call(channel, "fail");
   EXPECT_EQ(LeaderHint(FromGrpcStatus(result.end.status)), NodeId(3));
-  const CallResult unknown = Call(channel, "x", {.message_bytes_max = 0});
-  EXPECT_THAT(unknown.end.status.error_message(), HasSubstr("1 bytes, the limit is 0"));
+  const CallResult too_large = Call(channel, "x", {.message_bytes_max = 0});
+  EXPECT_THAT(too_large.end.status.error_message(), HasSubstr("1 bytes, the limit is 0"));
 }
 
 TEST_F(ClientChannelTest, ResolvesHostNames) {
@@ -229,7 +229,7 @@ TEST_F(ClientChannelTest, ReportsWhetherCallMayHaveBeenProcessed) {
 }
 
 TEST_F(ClientChannelTest, ReconnectsAfterServerRestart) {
-  ClientChannelOptions options = LongTimeouts();
+  ClientChannelOptions options = OptionsWithLongTimeouts();
   options.retry_delay = milliseconds(1);
   const auto channel = MakeChannel(address_, options);
   EXPECT_TRUE(Call(channel, "one").end.status.ok());
@@ -238,9 +238,9 @@ TEST_F(ClientChannelTest, ReconnectsAfterServerRestart) {
   // After a failed connect, calls fail without waiting for the next attempt.
   EXPECT_FALSE(Call(channel, "three").end.status.ok());
   StartServer(address_);
-  const TimePoint back = SystemClock().Now();
+  const TimePoint restarted_at = SystemClock().Now();
   while (!Call(channel, "four").end.status.ok()) {
-    ASSERT_LT(SystemClock().Now() - back, seconds(10));
+    ASSERT_LT(SystemClock().Now() - restarted_at, seconds(10));
   }
 }
 
@@ -270,9 +270,9 @@ TEST_F(ClientChannelTest, DetectsUnresponsiveServer) {
   EXPECT_EQ(late.end.status.error_code(), grpc::StatusCode::DEADLINE_EXCEEDED);
 
   proxy.Unstall();
-  const TimePoint back = SystemClock().Now();
+  const TimePoint resumed_at = SystemClock().Now();
   while (!Call(channel, "five").end.status.ok()) {
-    ASSERT_LT(SystemClock().Now() - back, seconds(20));
+    ASSERT_LT(SystemClock().Now() - resumed_at, seconds(20));
   }
 }
 
@@ -281,7 +281,7 @@ class UrgentClientTest : public ClientChannelTest, public ::testing::WithParamIn
 INSTANTIATE_TEST_SUITE_P(, UrgentClientTest, ::testing::Bool());
 
 TEST_P(UrgentClientTest, DoesNotQueueBehindOtherCalls) {
-  ClientChannelOptions options = LongTimeouts();
+  ClientChannelOptions options = OptionsWithLongTimeouts();
   if (GetParam())
     options.connection.tls = *TlsContext::Make(CertificateAuthority().Issue("IP:127.0.0.1"));
   Mutex mutex;
@@ -346,27 +346,27 @@ class TlsChannelTest : public ClientChannelTest {
   }
   std::shared_ptr<ClientChannel> TlsChannel(const TlsCredentials& credentials,
                                             const std::string& server_name = "") {
-    ClientChannelOptions options = LongTimeouts();
+    ClientChannelOptions options = OptionsWithLongTimeouts();
     options.connection.tls = *TlsContext::Make(credentials);
     options.connection.tls_server_name = server_name;
     return MakeChannel(server_->address(), options);
   }
   // Returns the error of a call that must fail before it is sent.
-  static std::string Rejection(const std::shared_ptr<ClientChannel>& channel) {
+  static std::string ExpectRejected(const std::shared_ptr<ClientChannel>& channel) {
     const CallEnd end = Call(channel, "x").end;
     EXPECT_EQ(end.status.error_code(), grpc::StatusCode::UNAVAILABLE);
     EXPECT_FALSE(end.maybe_processed);
     return end.status.error_message();
   }
 
-  const CertificateAuthority authority_;
+  const CertificateAuthority trusted_ca_;
   const CertificateAuthority untrusted_ca_;
   std::shared_ptr<TlsContext> tls_;
 };
 
 TEST_F(TlsChannelTest, CarriesSmallAndLargeCalls) {
-  StartTlsServer(authority_.Issue("IP:127.0.0.1"));
-  const auto channel = TlsChannel(authority_.Anonymous());
+  StartTlsServer(trusted_ca_.Issue("IP:127.0.0.1"));
+  const auto channel = TlsChannel(trusted_ca_.Anonymous());
   RunInParallel("caller", 3, [&](int caller) {
     for (const size_t bytes : {0, 10, 20'000, 5'000'000}) {
       const std::string text(bytes, static_cast<char>('a' + caller));
@@ -380,44 +380,45 @@ TEST_F(TlsChannelTest, CarriesSmallAndLargeCalls) {
 }
 
 TEST_F(TlsChannelTest, VerifiesServerCertificateAndName) {
-  StartTlsServer(authority_.Issue("DNS:node.test"));
-  EXPECT_EQ(Call(TlsChannel(authority_.Anonymous(), "node.test"), "x").response, "x");
-  EXPECT_THAT(Rejection(TlsChannel(authority_.Anonymous(), "other.test")),
+  StartTlsServer(trusted_ca_.Issue("DNS:node.test"));
+  EXPECT_EQ(Call(TlsChannel(trusted_ca_.Anonymous(), "node.test"), "x").response, "x");
+  EXPECT_THAT(ExpectRejected(TlsChannel(trusted_ca_.Anonymous(), "other.test")),
               HasSubstr("hostname mismatch"));
-  EXPECT_THAT(Rejection(TlsChannel(authority_.Anonymous())), HasSubstr("IP address mismatch"));
-  EXPECT_THAT(Rejection(TlsChannel(untrusted_ca_.Anonymous(), "node.test")),
+  EXPECT_THAT(ExpectRejected(TlsChannel(trusted_ca_.Anonymous())),
+              HasSubstr("IP address mismatch"));
+  EXPECT_THAT(ExpectRejected(TlsChannel(untrusted_ca_.Anonymous(), "node.test")),
               HasSubstr("TLS handshake failed"));
 }
 
 TEST_F(TlsChannelTest, CanRequireClientCertificates) {
-  TlsCredentials credentials = authority_.Issue("IP:127.0.0.1");
+  TlsCredentials credentials = trusted_ca_.Issue("IP:127.0.0.1");
   credentials.requires_client_certificate = true;
   StartTlsServer(credentials);
-  EXPECT_EQ(Call(TlsChannel(authority_.Issue("DNS:client")), "x").response, "x");
-  Rejection(TlsChannel(authority_.Anonymous()));
+  EXPECT_EQ(Call(TlsChannel(trusted_ca_.Issue("DNS:client")), "x").response, "x");
+  ExpectRejected(TlsChannel(trusted_ca_.Anonymous()));
   TlsCredentials untrusted = untrusted_ca_.Issue("DNS:client");
   untrusted.trusted_roots = credentials.trusted_roots;
-  Rejection(TlsChannel(untrusted));
+  ExpectRejected(TlsChannel(untrusted));
 }
 
 TEST_F(TlsChannelTest, ReloadAffectsOnlyNewConnections) {
-  StartTlsServer(authority_.Issue("IP:127.0.0.1"));
-  const auto established = TlsChannel(authority_.Anonymous());
+  StartTlsServer(trusted_ca_.Issue("IP:127.0.0.1"));
+  const auto established = TlsChannel(trusted_ca_.Anonymous());
   EXPECT_EQ(Call(established, "x").response, "x");
   TlsCredentials next = untrusted_ca_.Issue("IP:127.0.0.1");
   ASSERT_TRUE(tls_->Reload(next).ok());
   // Invalid credentials change nothing.
-  next.private_key = authority_.Issue("DNS:other").private_key;
+  next.private_key = trusted_ca_.Issue("DNS:other").private_key;
   EXPECT_EQ(ReasonOf(tls_->Reload(next)), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(tls_->Reload({.trusted_roots = "garbage"})), Reason::kInvalidArgument);
 
   EXPECT_EQ(Call(established, "x").response, "x");
   EXPECT_EQ(Call(TlsChannel(untrusted_ca_.Anonymous()), "x").response, "x");
-  Rejection(TlsChannel(authority_.Anonymous()));
+  ExpectRejected(TlsChannel(trusted_ca_.Anonymous()));
 }
 
 TEST_F(TlsChannelTest, ServerClosesConnectionAfterHandshakeTimeout) {
-  StartTlsServer(authority_.Issue("IP:127.0.0.1"), milliseconds(50));
+  StartTlsServer(trusted_ca_.Issue("IP:127.0.0.1"), milliseconds(50));
   const OwnedFd silent = vectron::testing::Connect(PortOf(server_->address()));
   char byte = 0;
   EXPECT_EQ(recv(silent.get(), &byte, 1, 0), 0);

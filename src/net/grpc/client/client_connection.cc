@@ -18,8 +18,9 @@ constexpr std::chrono::milliseconds kPollPeriod{10};
 constexpr std::chrono::milliseconds kStallThreshold{200};
 // Round trips added to the keepalive timeout, enough for a ping to be retransmitted.
 constexpr int kPingRoundTrips = 4;
-// Heartbeats and pings overtake bulk data only until it is in the kernel's send buffer, which by
-// default holds megabytes: longer than an election timeout on a slow link.
+// Limit on unsent data in the kernel's send buffer, where heartbeats and pings cannot overtake bulk
+// data. By default the buffer holds megabytes, which can take longer than an election timeout to
+// drain on a slow link.
 constexpr int kUnsentBytesMax = 64 << 10;
 
 }  // namespace
@@ -141,6 +142,7 @@ bool ClientConnection::IsPingOverdue(TimePoint now) {
   socklen_t length = sizeof(info);
   getsockopt(stream().native_handle(), IPPROTO_TCP, TCP_INFO, &info, &length);
   const uint64_t before = std::exchange(acknowledged_bytes_, info.tcpi_bytes_acked);
+  // Restart the timeout while the ping may be queued behind data that is still being acknowledged.
   // The kernel of a hung server acknowledges data too, but only until its buffer is full.
   if (info.tcpi_notsent_bytes > 0 && info.tcpi_bytes_acked > before) pinged_at_ = now;
   const std::chrono::microseconds round_trip(info.tcpi_rtt);

@@ -23,33 +23,35 @@ constexpr uint32_t kLastStreamId = 0x7ff00000;
 
 // Callbacks that nghttp2 invokes from within Receive and Send.
 struct ClientSession::Callbacks {
-  static ClientSession& Of(void* session) { return *static_cast<ClientSession*>(session); }
+  static ClientSession& SessionOf(void* session) { return *static_cast<ClientSession*>(session); }
 
   static int OnHeader(nghttp2_session*, const nghttp2_frame* frame, const uint8_t* name,
                       size_t name_bytes, const uint8_t* value, size_t value_bytes, uint8_t,
                       void* self) {
-    Of(self).OnHeader(frame->hd.stream_id, ToView(name, name_bytes), ToView(value, value_bytes));
+    SessionOf(self).OnHeader(frame->hd.stream_id, ToView(name, name_bytes),
+                             ToView(value, value_bytes));
     return 0;
   }
   static int OnData(nghttp2_session*, uint8_t, int32_t id, const uint8_t* bytes, size_t size,
                     void* self) {
-    Of(self).OnData(id, ToView(bytes, size));
+    SessionOf(self).OnData(id, ToView(bytes, size));
     return 0;
   }
   static int OnFrame(nghttp2_session*, const nghttp2_frame* frame, void* self) {
     const nghttp2_frame_hd& head = frame->hd;
-    if (head.type == NGHTTP2_SETTINGS) Of(self).settings_received_ = true;
+    if (head.type == NGHTTP2_SETTINGS) SessionOf(self).settings_received_ = true;
     const bool may_end = head.type == NGHTTP2_HEADERS || head.type == NGHTTP2_DATA;
-    if (may_end && (head.flags & NGHTTP2_FLAG_END_STREAM)) Of(self).OnResponseEnd(head.stream_id);
+    if (may_end && (head.flags & NGHTTP2_FLAG_END_STREAM))
+      SessionOf(self).OnResponseEnd(head.stream_id);
     return 0;
   }
   static int OnStreamClosed(nghttp2_session*, int32_t id, uint32_t error, void* self) {
-    Of(self).OnStreamClosed(id, error);
+    SessionOf(self).OnStreamClosed(id, error);
     return 0;
   }
   static ssize_t ReadRequest(nghttp2_session*, int32_t id, uint8_t* out, size_t bytes_max,
                              uint32_t* flags, nghttp2_data_source*, void* self) {
-    return Of(self).ReadRequest(id, out, bytes_max, flags);
+    return SessionOf(self).ReadRequest(id, out, bytes_max, flags);
   }
 
   static const nghttp2_session_callbacks* All() {
@@ -114,14 +116,17 @@ void ClientSession::Ping() {
 
 bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   if (!AcceptsCalls()) return false;
-  constexpr uint8_t kName = NGHTTP2_NV_FLAG_NO_COPY_NAME;
-  // These values are long-lived too.
-  constexpr uint8_t kNoCopy = kName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
+  constexpr uint8_t kNoCopyName = NGHTTP2_NV_FLAG_NO_COPY_NAME;
+  // For headers whose value, like the name, outlives the frame and need not be copied.
+  constexpr uint8_t kNoCopy = kNoCopyName | NGHTTP2_NV_FLAG_NO_COPY_VALUE;
   const ClientCall::Options& options = call->options_;
   absl::InlinedVector<nghttp2_nv, 8> headers = {
-      Header(":method", "POST", kNoCopy),     Header(":scheme", scheme_, kNoCopy),
-      Header(":path", options.method, kName), Header(":authority", authority_, kNoCopy),
-      Header("te", "trailers", kNoCopy),      Header("content-type", "application/grpc", kNoCopy),
+      Header(":method", "POST", kNoCopy),
+      Header(":scheme", scheme_, kNoCopy),
+      Header(":path", options.method, kNoCopyName),
+      Header(":authority", authority_, kNoCopy),
+      Header("te", "trailers", kNoCopy),
+      Header("content-type", "application/grpc", kNoCopy),
   };
   if (!options.cluster_id.empty()) {
     headers.push_back(Header(kClusterHeader, options.cluster_id, kNoCopy));
@@ -130,7 +135,7 @@ bool ClientSession::Start(const std::shared_ptr<ClientCall>& call) {
   if (options.timeout.has_value()) {
     timeout = FormatGrpcTimeout(*options.timeout);
     // The value differs for every call, so keep it out of the HPACK dynamic table.
-    headers.push_back(Header("grpc-timeout", timeout, kName | NGHTTP2_NV_FLAG_NO_INDEX));
+    headers.push_back(Header("grpc-timeout", timeout, kNoCopyName | NGHTTP2_NV_FLAG_NO_INDEX));
   }
   const nghttp2_data_provider provider{.source = {.ptr = nullptr},
                                        .read_callback = Callbacks::ReadRequest};
@@ -193,8 +198,8 @@ void ClientSession::OnHeader(int32_t id, std::string_view name, std::string_view
     call->http_status_ = number();
   } else if (name == "grpc-status") {
     const int code = number();
-    const bool is_code = code >= 0 && code <= grpc::StatusCode::UNAUTHENTICATED;
-    call->code_ = is_code ? static_cast<grpc::StatusCode>(code) : grpc::StatusCode::UNKNOWN;
+    const bool is_valid_code = code >= 0 && code <= grpc::StatusCode::UNAUTHENTICATED;
+    call->code_ = is_valid_code ? static_cast<grpc::StatusCode>(code) : grpc::StatusCode::UNKNOWN;
   } else if (name == "grpc-message") {
     call->error_ = DecodeGrpcMessage(value);
   } else if (name == "grpc-status-details-bin") {
