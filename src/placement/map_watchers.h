@@ -12,7 +12,8 @@
 
 namespace vectron::placement {
 
-// The pending WatchMap calls. Thread-safe; callbacks run with no locks held.
+// Holds the pending WatchMap calls (long polls for a newer cluster map). Thread-safe; callbacks run
+// with no locks held.
 class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
  public:
   // `timers` must outlive the watchers.
@@ -22,8 +23,9 @@ class MapWatchers : public std::enable_shared_from_this<MapWatchers> {
   // last one.
   void Publish(const cluster::ClusterMapPtr& map);
 
-  // Fails with OVERLOADED if there are too many watchers, and with UNAVAILABLE if `deadline` passes
-  // before the first Publish.
+  // Responds as soon as there is a map newer than `known_version`, or with the current map at
+  // `deadline`. Fails with OVERLOADED if there are too many watchers, and with UNAVAILABLE if
+  // `deadline` passes before the first Publish.
   void Watch(uint64_t known_version, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
 
   // A non-OK status means that this member no longer receives updates. Pending watchers, and new

@@ -15,15 +15,16 @@ class NodeSelector {
   struct Limits {
     size_t replicas_max = 0;  // per node
     size_t joining_max = 0;   // concurrently joining replicas per node
-    // If set, unreachable nodes are excluded, and nodes that are only presumed alive must wait.
+    // If set, unreachable nodes are excluded, and nodes that are only presumed alive are not
+    // selected until they send a heartbeat.
     bool require_confirmed_alive = true;
   };
 
   NodeSelector(const ClusterView& view, const Limits& limits);
 
   // Selects a node for a new replica of `group`, whose other replicas are or will be on `others`,
-  // and counts the replica against it. Returns nullopt if no node is available now. Prefers, in
-  // order:
+  // and increments that node's replica count. Returns nullopt if no node is available now. Prefers,
+  // in order:
   // - nodes confirmed alive, then presumed alive, then unreachable
   // - nodes without disk or memory problems
   // - the fewest labels shared with `others`
@@ -31,9 +32,11 @@ class NodeSelector {
   // - the lowest index
   std::optional<size_t> Select(const ClusterView::Group& group, const std::vector<size_t>& others);
 
-  // Whether the node can host a new replica of the group right now, or eventually.
+  // CanHost: whether the node is a valid target for a new replica of the group. CanHostNow also
+  // requires that it is below `joining_max` and, if the limits require it, confirmed alive.
   bool CanHostNow(const ClusterView::Group& group, size_t node) const;
   bool CanHost(const ClusterView::Group& group, size_t node) const;
+  // The number of nodes for which CanHostNow and CanHost, respectively, are true.
   size_t CountAvailableNow(const ClusterView::Group& group) const;
   size_t CountCandidates(const ClusterView::Group& group) const;
 

@@ -27,11 +27,11 @@ class PendingChanges {
   // Waits until every shard of the collections enforces its fence, then responds with the fence
   // versions. Fails with STALE_EPOCH if a collection's `pending_change_scope` is cleared, and with
   // FenceFailed at `deadline`, or after `leaderless_deadline` if an outstanding shard has no
-  // leader. With kForce, it responds at that point as if the fences were enforced. The scope kNone
-  // does not require the flag.
+  // leader. With kForce, it responds at that point as if the fences were enforced. A collection
+  // with scope kNone does not need to have its `changing` flag set.
   void AddFences(FenceScopes scopes, FenceMode mode, Deadline leaderless_deadline,
                  Deadline deadline, Callback<FenceVersions> done);
-  // Collections that are marked as changing although no change waits for them.
+  // The fence versions of collections that are marked as changing but have no pending fence wait.
   FenceVersions AbandonedFences(const Catalog& catalog) const;
   // Removes all fence waits and returns callbacks that fail them with `status`.
   Completions FailFences(const Status& status);

@@ -33,8 +33,8 @@ struct PlacementOptions {
   // This member's replica id, as recorded in the cluster map or the Raft log.
   ReplicaId self{1};
   // The initial members of a new cluster; must be identical on all of them. The first
-  // InitialPlacementSize() form the placement group, as replicas 1, 2 and so on. Ignored once a log
-  // exists. Empty if this member joins an existing group.
+  // InitialPlacementSize() nodes form the placement group, as replicas 1, 2 and so on. Ignored once
+  // a log exists. Empty if this member joins an existing group.
   std::vector<cluster::NodeInfo> initial_members;
   // The id for a new cluster; must be identical on all initial members. Empty means random.
   std::string cluster_id;

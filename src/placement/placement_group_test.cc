@@ -112,7 +112,7 @@ class PlacementGroupTest : public ::testing::Test {
     network_.Crash(node);
   }
 
-  // Returns 0 if there is no leader.
+  // Returns NodeId() if there is no leader.
   NodeId Leader() {
     NodeId leader;
     Term term;
@@ -125,7 +125,7 @@ class PlacementGroupTest : public ::testing::Test {
     }
     return leader;
   }
-  Placement& At(NodeId node) { return *processes_.at(node).placement; }
+  Placement& PlacementOn(NodeId node) { return *processes_.at(node).placement; }
 
   // Retries the call on the current leader until it responds, as a client stub does.
   template <typename T, typename Call>
@@ -134,7 +134,7 @@ class PlacementGroupTest : public ::testing::Test {
     WaitUntil([&] {
       const NodeId leader = Leader();
       if (leader == NodeId()) return false;
-      reply = SyncCall<T>([&](auto done) { call(At(leader), std::move(done)); });
+      reply = SyncCall<T>([&](auto done) { call(PlacementOn(leader), std::move(done)); });
       const Reason reason = ReasonOf(reply.status());
       return reason != Reason::kNotLeader && reason != Reason::kUnavailable;
     });
@@ -142,23 +142,24 @@ class PlacementGroupTest : public ::testing::Test {
   }
   cluster::ClusterMapPtr MapAt(NodeId node) {
     const auto map = SyncCall<cluster::ClusterMapPtr>(
-        [&](auto done) { At(node).GetMap(DeadlineIn(seconds(20)), std::move(done)); });
+        [&](auto done) { PlacementOn(node).GetMap(DeadlineIn(seconds(20)), std::move(done)); });
     EXPECT_TRUE(map.ok()) << map.status();
     return map.value_or(std::make_shared<cluster::ClusterMap>());
   }
   // The leader's map, or an empty map if no leader responds promptly.
-  cluster::ClusterMapPtr LeadersMap() {
+  cluster::ClusterMapPtr LeaderMap() {
     const NodeId leader = Leader();
     if (leader == NodeId()) return std::make_shared<cluster::ClusterMap>();
-    const auto map = SyncCall<cluster::ClusterMapPtr>(
-        [&](auto done) { At(leader).GetMap(DeadlineIn(milliseconds(300)), std::move(done)); });
+    const auto map = SyncCall<cluster::ClusterMapPtr>([&](auto done) {
+      PlacementOn(leader).GetMap(DeadlineIn(milliseconds(300)), std::move(done));
+    });
     return map.value_or(std::make_shared<cluster::ClusterMap>());
   }
 
   // Sends a heartbeat from every node with the replicas that the map assigns to it, as its worker
   // would. The first live replica of each shard is its leader.
   void SendHeartbeats() {
-    const cluster::ClusterMapPtr map = LeadersMap();
+    const cluster::ClusterMapPtr map = LeaderMap();
     const NodeId leader = Leader();
     if (leader == NodeId()) return;
     for (const auto& [node, process] : processes_) {
@@ -167,10 +168,10 @@ class PlacementGroupTest : public ::testing::Test {
         for (const cluster::ShardInfo& shard : collection.shards) {
           for (const cluster::ShardReplica& replica : shard.replicas) {
             if (replica.node != node) continue;
-            const auto leader_of =
+            const auto first_live_replica =
                 std::find_if(shard.replicas.begin(), shard.replicas.end(),
                              [&](const auto& other) { return processes_.contains(other.node); });
-            const bool is_leader = replica == *leader_of;
+            const bool is_leader = replica == *first_live_replica;
             request.replicas.push_back({.shard = shard.id,
                                         .replica = replica.replica,
                                         .is_leader = is_leader,
@@ -183,7 +184,7 @@ class PlacementGroupTest : public ::testing::Test {
       for (const cluster::Tombstone& tombstone : map->tombstones) {
         if (tombstone.node == node) request.destroyed.push_back(tombstone);
       }
-      At(leader).Heartbeat(request, [](const auto&) {});
+      PlacementOn(leader).Heartbeat(request, [](const auto&) {});
     }
   }
   bool HeartbeatUntil(const std::function<bool()>& condition) {
@@ -244,8 +245,8 @@ class PlacementGroupTest : public ::testing::Test {
     StartHost(response->node);
   }
   // Starts a placement member on each node to which the map assigns one.
-  void FollowMap() {
-    const auto map = LeadersMap();
+  void StartAssignedMembers() {
+    const auto map = LeaderMap();
     for (const cluster::ShardReplica& replica : map->placement.replicas) {
       const auto process = processes_.find(replica.node);
       if (process == processes_.end() || process->second.placement != nullptr) continue;
@@ -303,29 +304,31 @@ TEST_F(PlacementGroupTest, FollowersServeMapAndRedirectOtherCalls) {
   EXPECT_TRUE(MapAt(follower)->collections.contains("a"));
 
   const auto created = SyncCall<cluster::CollectionInfo>([&](auto done) {
-    At(follower).CreateCollection({Config("b")}, DeadlineIn(seconds(5)), std::move(done));
+    PlacementOn(follower).CreateCollection({Config("b")}, DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(created.status()), leader) << created.status();
   const auto status = SyncCall<cluster::ClusterStatus>(
-      [&](auto done) { At(follower).GetStatus(DeadlineIn(seconds(5)), std::move(done)); });
+      [&](auto done) { PlacementOn(follower).GetStatus(DeadlineIn(seconds(5)), std::move(done)); });
   EXPECT_EQ(LeaderHint(status.status()), leader);
   const auto drained = SyncCall<uint64_t>([&](auto done) {
-    At(follower).ChangeCluster(cluster::DrainNode{leader}, DeadlineIn(seconds(5)), std::move(done));
+    PlacementOn(follower).ChangeCluster(cluster::DrainNode{leader}, DeadlineIn(seconds(5)),
+                                        std::move(done));
   });
   EXPECT_EQ(LeaderHint(drained.status()), leader);
   const auto heartbeat = SyncCall<cluster::HeartbeatResponse>([&](auto done) {
-    At(follower).Heartbeat({follower, 0, {}}, std::move(done));
+    PlacementOn(follower).Heartbeat({follower, 0, {}}, std::move(done));
   });
   EXPECT_EQ(LeaderHint(heartbeat.status()), leader);
   const auto registered = SyncCall<cluster::RegisterResponse>([&](auto done) {
-    At(follower).Register({.store = StoreId(9)}, DeadlineIn(seconds(5)), std::move(done));
+    PlacementOn(follower).Register({.store = StoreId(9)}, DeadlineIn(seconds(5)), std::move(done));
   });
   EXPECT_EQ(LeaderHint(registered.status()), leader);
 
   // A watcher on the follower sees the leader's changes.
   auto watched = std::make_shared<std::atomic<uint64_t>>(0);
-  At(follower).WatchMap(version, DeadlineIn(seconds(20)),
-                        [watched](const auto& map) { *watched = map.ok() ? (*map)->version : 1; });
+  PlacementOn(follower).WatchMap(version, DeadlineIn(seconds(20)), [watched](const auto& map) {
+    *watched = map.ok() ? (*map)->version : 1;
+  });
   Create("b");
   EXPECT_TRUE(WaitUntil([&] { return *watched > version; }));
 }
@@ -336,7 +339,7 @@ TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
   Create("a");
   const auto rejects_watch = [&](NodeId node) {
     const auto map = SyncCall<cluster::ClusterMapPtr>([&](auto done) {
-      At(node).WatchMap(UINT64_MAX, DeadlineIn(seconds(20)), std::move(done));
+      PlacementOn(node).WatchMap(UINT64_MAX, DeadlineIn(seconds(20)), std::move(done));
     });
     return ReasonOf(map.status()) == Reason::kUnavailable;
   };
@@ -356,7 +359,7 @@ TEST_F(PlacementGroupTest, RemovedOrPartitionedMemberRejectsWatchers) {
   network_.Isolate(partitioned, false);
   EXPECT_TRUE(WaitUntil([&] {
     const auto map = SyncCall<cluster::ClusterMapPtr>([&](auto done) {
-      At(partitioned).WatchMap(UINT64_MAX, DeadlineIn(milliseconds(100)), std::move(done));
+      PlacementOn(partitioned).WatchMap(UINT64_MAX, DeadlineIn(milliseconds(100)), std::move(done));
     });
     return map.ok();
   }));
@@ -369,11 +372,11 @@ TEST_F(PlacementGroupTest, SingleMemberGrowsToThreeAndSurvivesItsLoss) {
   Join(3);
   const std::set all{NodeId(1), NodeId(2), NodeId(3)};
   ASSERT_TRUE(HeartbeatUntil([&] {
-    FollowMap();
+    StartAssignedMembers();
     return Voters() == all;
   }));
   ASSERT_TRUE(HeartbeatUntil([&] {
-    const cluster::PlacementGroup placement = LeadersMap()->placement;
+    const cluster::PlacementGroup placement = LeaderMap()->placement;
     return placement.conf_version == 2 &&
            std::all_of(placement.replicas.begin(), placement.replicas.end(),
                        [](const auto& r) { return r.state == cluster::ReplicaState::kMember; });
@@ -391,7 +394,7 @@ TEST_F(PlacementGroupTest, DeadMemberIsReplaced) {
   Kill(NodeId(2));
   const std::set others{NodeId(1), NodeId(3), NodeId(4)};
   ASSERT_TRUE(HeartbeatUntil([&] {
-    FollowMap();
+    StartAssignedMembers();
     return Voters() == others;
   }));
   Create("b");
@@ -413,7 +416,7 @@ TEST_F(PlacementGroupTest, RemovedLeaderTransfersLeadership) {
 
   // The node can rejoin as a new replica.
   const auto has_tombstone = [&] {
-    const std::vector<cluster::Tombstone> tombstones = LeadersMap()->tombstones;
+    const std::vector<cluster::Tombstone> tombstones = LeaderMap()->tombstones;
     return std::any_of(tombstones.begin(), tombstones.end(),
                        [](const auto& t) { return t.group == kPlacementGroup; });
   };
@@ -428,7 +431,7 @@ TEST_F(PlacementGroupTest, RemovedLeaderTransfersLeadership) {
   });
   ASSERT_TRUE(added.ok()) << added.status();
   ASSERT_TRUE(HeartbeatUntil([&] {
-    FollowMap();
+    StartAssignedMembers();
     return Voters().size() == 3;
   }));
   ExpectMapsConverge();

@@ -34,8 +34,9 @@ PlacementMetrics::PlacementMetrics(MetricsRegistry* registry)
           MakeGauge(registry, "vectron_placement_replica_lag_seconds",
                     "Longest time that any shard replica has been missing an entry applied "
                     "by its leader; 0 on followers")),
-      changes_(MakeGauge(registry, "vectron_placement_changes",
-                         "Groups with a membership change in progress; 0 on followers")) {}
+      membership_changes_in_progress_(
+          MakeGauge(registry, "vectron_placement_changes",
+                    "Groups with a membership change in progress; 0 on followers")) {}
 
 void PlacementMetrics::Update(const Catalog& catalog, size_t watcher_count,
                               const Liveness* liveness, TimePoint now) {
@@ -48,7 +49,7 @@ void PlacementMetrics::Update(const Catalog& catalog, size_t watcher_count,
     shards_leaderless_.Set(0);
     replicas_missing_.Set(0);
     lag_seconds_.Set(0);
-    changes_.Set(0);
+    membership_changes_in_progress_.Set(0);
   }
   size_t workers = 0;
   size_t alive = 0;
@@ -74,7 +75,7 @@ void PlacementMetrics::UpdateShards(const ClusterView& view, const Plan& plan, D
   shards_leaderless_.Set(static_cast<double>(leaderless));
   replicas_missing_.Set(static_cast<double>(missing));
   lag_seconds_.Set(std::chrono::duration<double>(lag).count());
-  changes_.Set(static_cast<double>(change_count));
+  membership_changes_in_progress_.Set(static_cast<double>(change_count));
 }
 
 }  // namespace vectron::placement

@@ -33,7 +33,7 @@ class PlacementMetrics {
   prometheus::Gauge& shards_leaderless_;
   prometheus::Gauge& replicas_missing_;
   prometheus::Gauge& lag_seconds_;
-  prometheus::Gauge& changes_;
+  prometheus::Gauge& membership_changes_in_progress_;
 };
 
 }  // namespace vectron::placement

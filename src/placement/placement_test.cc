@@ -90,9 +90,9 @@ TEST_F(PlacementTest, RejectsInvalidCreations) {
   EXPECT_EQ(ReasonOf(Create(Config("../x")).status()), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Create(Config("")).status()), Reason::kInvalidArgument);
   EXPECT_EQ(ReasonOf(Create(Config(std::string(256, 'a'))).status()), Reason::kLimitExceeded);
-  CollectionConfig flat = Config("a");
-  flat.vectors[0].dimension = 0;
-  EXPECT_EQ(ReasonOf(Create(flat).status()), Reason::kLimitExceeded);
+  CollectionConfig zero_dimension = Config("a");
+  zero_dimension.vectors[0].dimension = 0;
+  EXPECT_EQ(ReasonOf(Create(zero_dimension).status()), Reason::kLimitExceeded);
 
   CreateAndWait(Config("a"));
   EXPECT_NE(Create(Config("a")).status().message().find("the same settings"),
@@ -106,10 +106,10 @@ TEST_F(PlacementTest, RejectsInvalidCreations) {
 TEST_F(PlacementTest, DefaultReplicationFactorDependsOnWorkerCount) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
   EXPECT_EQ(CreateAndWait(Config("one", 1, 0)).config.replication_factor, 1u);
-  const cluster::CollectionInfo wide = CreateAndWait(Config("wide", 1, 3));
-  EXPECT_EQ(wide.config.replication_factor, 3u)
+  const cluster::CollectionInfo under_replicated = CreateAndWait(Config("under_replicated", 1, 3));
+  EXPECT_EQ(under_replicated.config.replication_factor, 3u)
       << "the factor is reached once there are enough workers";
-  EXPECT_EQ(wide.shards[0].replicas.size(), 1u);
+  EXPECT_EQ(under_replicated.shards[0].replicas.size(), 1u);
   ASSERT_TRUE(Register(MakeRegisterRequest(0)).ok());
   cluster::RegisterRequest third = MakeRegisterRequest(0);
   third.store = StoreId(78);
@@ -186,7 +186,7 @@ TEST_F(PlacementTest, DropBecomesVisibleOnlyAfterItsFence) {
   auto dropped = std::async(std::launch::async, [&] { return Drop("a"); });
   while (Map()->collections.at("a").pending_change_scope == FenceScope::kNone)
     std::this_thread::yield();
-  ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());  // the map alone is not enough
+  ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());  // reports the map, not the fence
   EXPECT_EQ(dropped.wait_for(milliseconds(50)), std::future_status::timeout);
   EXPECT_TRUE(Map()->collections.contains("a"));
   EXPECT_EQ(*WithFences([&] { return dropped.get(); }), true);
@@ -223,7 +223,7 @@ TEST_F(PlacementTest, RemovingAnAliasWithoutAQuorumNeedsForce) {
   const cluster::CollectionInfo info = Map()->collections.at("a");
   EXPECT_TRUE(info.aliases.empty());
   EXPECT_EQ(info.pending_change_scope, FenceScope::kNone);
-  EXPECT_GT(info.fence_version(), 0u);  // The shard commits it if it recovers.
+  EXPECT_GT(info.fence_version(), 0u);  // The shard commits the fence if it recovers.
 }
 
 TEST_F(PlacementTest, ChangeOfSettingsAndItsRetryWaitForTheSecondFence) {
@@ -272,7 +272,7 @@ TEST_F(PlacementTest, ConcurrentCreatesAndDropsAreConsistent) {
   Crash();
   StartProcess();
   ASSERT_TRUE(Register(MakeRegisterRequest(1)).ok());
-  std::atomic<int> balance[3] = {};
+  std::atomic<int> creates_minus_drops[3] = {};
   std::vector<std::future<void>> threads;
   for (int t = 0; t < 4; ++t) {
     threads.push_back(std::async(std::launch::async, [&, t] {
@@ -287,17 +287,18 @@ TEST_F(PlacementTest, ConcurrentCreatesAndDropsAreConsistent) {
                       reason == Reason::kCollectionNotFound || reason == Reason::kDeadlineExceeded)
               << info.status();
           if (reason == Reason::kOutcomeUnknown || reason == Reason::kCollectionNotFound) {
-            ++balance[n];
+            ++creates_minus_drops[n];
           }
         } else if (Submit(cluster::ForceDropCollection{name}).ok()) {
-          --balance[n];
+          --creates_minus_drops[n];
         }
       }
     }));
   }
   for (auto& thread : threads) thread.get();
   for (int n = 0; n < 3; ++n) {
-    EXPECT_EQ(balance[n], Map()->collections.contains("c" + std::to_string(n)) ? 1 : 0) << n;
+    EXPECT_EQ(creates_minus_drops[n], Map()->collections.contains("c" + std::to_string(n)) ? 1 : 0)
+        << n;
   }
 }
 
@@ -526,19 +527,19 @@ TEST_F(PlacementTest, CorruptCheckpointFailsStart) {
 }
 
 TEST_F(PlacementTest, DataDirectoryGenerationSurvivesRestart) {
-  const auto at = [&](uint64_t number) {
+  const auto register_generation = [&](uint64_t number) {
     cluster::RegisterRequest request = MakeRegisterRequest(1);
     request.generation = {number, 10 * number, 10 * (number - 1)};
     return Register(request).status();
   };
-  EXPECT_TRUE(at(1).ok());
-  EXPECT_TRUE(at(2).ok());
-  EXPECT_EQ(ReasonOf(at(1)), Reason::kInvalidArgument);
+  EXPECT_TRUE(register_generation(1).ok());
+  EXPECT_TRUE(register_generation(2).ok());
+  EXPECT_EQ(ReasonOf(register_generation(1)), Reason::kInvalidArgument);
   placement_->Stop();
   Crash();
   StartProcess();
-  EXPECT_EQ(ReasonOf(at(1)), Reason::kInvalidArgument);
-  EXPECT_TRUE(at(3).ok());
+  EXPECT_EQ(ReasonOf(register_generation(1)), Reason::kInvalidArgument);
+  EXPECT_TRUE(register_generation(3).ok());
 }
 
 TEST_F(PlacementTest, CheckpointsOfOlderFormatsAreRead) {
@@ -617,12 +618,12 @@ TEST_F(PlacementTest, SnapshotContainsAllState) {
   ASSERT_EQ(*machine->SaveSnapshot(snapshot), LogIndex(2));
 
   options.dir = dir_ + "/other";
-  int maps = 0;
-  options.on_map = [&](const cluster::ClusterMapPtr&) { ++maps; };
+  int published_map_count = 0;
+  options.on_map = [&](const cluster::ClusterMapPtr&) { ++published_map_count; };
   {
     auto other = *CatalogMachine::Open(options);
     ASSERT_TRUE(other->RestoreSnapshot(snapshot).ok());
-    EXPECT_EQ(maps, 1);
+    EXPECT_EQ(published_map_count, 1);
     EXPECT_EQ(*other->Current(), *machine->Current());
     EXPECT_EQ(other->DurableIndex(), LogIndex(2));
     EXPECT_FALSE(other->RestoreSnapshot(dir_ + "/missing").ok());

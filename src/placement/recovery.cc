@@ -38,19 +38,19 @@ bool KeepsQuorum(const std::vector<cluster::ShardReplica>& replicas, const std::
          KeepsMajority(replicas, cluster::ReplicaState::kLeaving, lost);
 }
 
-Status CheckLostNodes(const RecoverySurvey& survey) {
-  const std::vector<cluster::NodeInfo>& nodes = survey.newest->nodes;
-  for (const NodeId node : survey.lost) {
+Status CheckLostNodes(const RecoveryInput& input) {
+  const std::vector<cluster::NodeInfo>& nodes = input.newest_map->nodes;
+  for (const NodeId node : input.lost) {
     if (std::none_of(nodes.begin(), nodes.end(),
                      [node](const cluster::NodeInfo& info) { return info.node == node; })) {
       return InvalidArgument(fmt::format("node {} does not exist", node.value()));
     }
-    if (node == survey.survivor.node || survey.running.contains(node)) {
+    if (node == input.survivor.node || input.running.contains(node)) {
       return InvalidArgument(
           fmt::format("node {} is running, so it cannot be in --lost-nodes", node.value()));
     }
   }
-  if (!KeepsQuorum(survey.newest->placement.replicas, survey.lost)) return OkStatus();
+  if (!KeepsQuorum(input.newest_map->placement.replicas, input.lost)) return OkStatus();
   return InvalidArgument(
       "the placement group keeps its quorum without the lost nodes: start its other members, and "
       "then remove the lost nodes with `vectron admin remove-worker`");
@@ -77,62 +77,62 @@ Status ProposeRecovery(const RecoverPlacement& command, const Clock& clock, Grou
 
 }  // namespace
 
-std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoverySurvey& survey) {
-  std::vector<cluster::NodeInfo> nodes = survey.newest->nodes;
+std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoveryInput& input) {
+  std::vector<cluster::NodeInfo> nodes = input.newest_map->nodes;
   std::erase_if(nodes, [&](const cluster::NodeInfo& info) {
-    return info.state == cluster::NodeState::kRemoved || info.node == survey.survivor.node ||
-           survey.lost.contains(info.node) || survey.responded.contains(info.node);
+    return info.state == cluster::NodeState::kRemoved || info.node == input.survivor.node ||
+           input.lost.contains(info.node) || input.responded.contains(info.node);
   });
   return nodes;
 }
 
-StatusOr<RecoverPlacement> PlanRecovery(const RecoverySurvey& survey) {
-  const cluster::ClusterMap& map = *survey.newest;
+StatusOr<RecoverPlacement> PlanRecovery(const RecoveryInput& input) {
+  const cluster::ClusterMap& map = *input.newest_map;
   bool is_member = false;
   ReplicaId highest;
   for (const cluster::ShardReplica& replica : map.placement.replicas) {
-    is_member |= replica.replica == survey.survivor.replica && replica.node == survey.survivor.node;
+    is_member |= replica.replica == input.survivor.replica && replica.node == input.survivor.node;
     highest = std::max(highest, replica.replica);
   }
   if (!is_member) {
     return InvalidArgument(
         fmt::format("node {} is not a member of the placement group: recover from a node that is",
-                    survey.survivor.node.value()));
+                    input.survivor.node.value()));
   }
-  VECTRON_RETURN_IF_ERROR(CheckLostNodes(survey));
-  if (const auto missing = NodesWithoutResponse(survey); !missing.empty()) {
+  VECTRON_RETURN_IF_ERROR(CheckLostNodes(input));
+  if (const auto missing = NodesWithoutResponse(input); !missing.empty()) {
     return InvalidArgument(
         fmt::format("node {} ({}) did not send its cluster map, which may be newer: start it, or "
                     "add it to --lost-nodes if it is permanently lost",
                     missing.front().node.value(), missing.front().addresses.internal));
   }
   RecoverPlacement command;
-  command.member = {ReplicaId(highest.value() + kRecoveryIdGap), survey.survivor.node};
-  command.lost_nodes.assign(survey.lost.begin(), survey.lost.end());
+  command.member = {ReplicaId(highest.value() + kRecoveryIdGap), input.survivor.node};
+  command.lost_nodes.assign(input.lost.begin(), input.lost.end());
   // Compare with the checkpoint, which is committed. The end of the log may reach a higher version
   // with entries that a later leader overwrote.
-  if (map.version > survey.checkpoint_version) command.newer = CatalogOfMap(map);
+  if (map.version > input.checkpoint_version) command.newer = CatalogOfMap(map);
   return command;
 }
 
-std::string DescribeRecovery(const RecoverySurvey& survey) {
-  const cluster::ClusterMap& map = *survey.newest;
+std::string DescribeRecovery(const RecoveryInput& input) {
+  const cluster::ClusterMap& map = *input.newest_map;
   std::string text = fmt::format(
       "node {} becomes the only member of the placement group, with map version {} and {} "
       "collections. Later changes of metadata and API keys may be lost.",
-      survey.survivor.node.value(), map.version, map.collections.size());
+      input.survivor.node.value(), map.version, map.collections.size());
   for (const cluster::NodeInfo& info : map.nodes) {
-    if (!survey.lost.contains(info.node)) continue;
+    if (!input.lost.contains(info.node)) continue;
     text += fmt::format("\n  node {} ({}) is removed, and its data can never be used again",
                         info.node.value(), info.addresses.internal);
   }
   for (const auto& [name, info] : CatalogOfMap(map).collections) {
     for (const cluster::ShardInfo& shard : info.shards) {
-      if (KeepsQuorum(shard.replicas, survey.lost)) continue;
+      if (KeepsQuorum(shard.replicas, input.lost)) continue;
       const bool has_copy =
           std::any_of(shard.replicas.begin(), shard.replicas.end(), [&](const auto& replica) {
             return replica.state != cluster::ReplicaState::kJoining &&
-                   !survey.lost.contains(replica.node);
+                   !input.lost.contains(replica.node);
           });
       text += fmt::format("\n  shard {} of collection '{}' {}", shard.id.value(), name,
                           has_copy ? "needs `vectron admin recover-shard`" : "loses all its data");

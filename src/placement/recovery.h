@@ -17,9 +17,9 @@
 namespace vectron::placement {
 
 // The cluster state that the surviving member has collected from disk and from other nodes.
-struct RecoverySurvey {
+struct RecoveryInput {
   cluster::ShardReplica survivor;
-  std::set<NodeId> lost;            // according to the operator
+  std::set<NodeId> lost;            // the nodes that the operator declared lost
   std::set<NodeId> running;         // nodes in `lost` that still responded
   std::set<NodeId> responded;       // the other nodes that sent their maps
   cluster::ClusterMapPtr newest;    // the newest map seen; not null
@@ -27,14 +27,14 @@ struct RecoverySurvey {
 };
 
 // Returns the nodes that are neither lost nor removed and have not sent their map. They may have
-// acted on a map that is newer than `survey.newest`.
-std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoverySurvey& survey);
+// acted on a map that is newer than `input.newest`.
+std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoveryInput& input);
 
 // Returns INVALID_ARGUMENT, with a remedy, if recovery is unnecessary or could split the cluster.
-StatusOr<RecoverPlacement> PlanRecovery(const RecoverySurvey& survey);
+StatusOr<RecoverPlacement> PlanRecovery(const RecoveryInput& input);
 
 // Describes what the recovery would do and what could be lost, for the operator.
-std::string DescribeRecovery(const RecoverySurvey& survey);
+std::string DescribeRecovery(const RecoveryInput& input);
 
 // Returns the map of the checkpoint in `dir`, which has version 0 if there is no checkpoint yet.
 // Errors: CORRUPTION, INCOMPATIBLE_FORMAT.

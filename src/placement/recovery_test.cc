@@ -16,11 +16,11 @@ class PlacementRecoveryTest : public ::testing::Test {
   PlacementRecoveryTest() {
     testing::ApplyOk({1, InitCluster{"c1", testing::InitialMembers(5), 5}}, &catalog_);
     Create("old", 2, &catalog_);
-    survey_.survivor = {ReplicaId(1), NodeId(1)};
-    survey_.lost = {NodeId(3), NodeId(4), NodeId(5)};
-    survey_.responded = {NodeId(2)};
-    survey_.newest = MakeClusterMap(catalog_);
-    survey_.checkpoint_version = catalog_.map_version;
+    input_.survivor = {ReplicaId(1), NodeId(1)};
+    input_.lost = {NodeId(3), NodeId(4), NodeId(5)};
+    input_.responded = {NodeId(2)};
+    input_.newest_map = MakeClusterMap(catalog_);
+    input_.checkpoint_version = catalog_.map_version;
   }
 
   static void Create(const std::string& name, uint64_t node, Catalog* catalog) {
@@ -28,7 +28,7 @@ class PlacementRecoveryTest : public ::testing::Test {
   }
 
   void Recover() {
-    const Command command{1, PlanRecovery(survey_).value()};
+    const Command command{1, PlanRecovery(input_).value()};
     EXPECT_EQ(DecodeCommand(EncodeCommand(command)).value(), command);
     testing::ApplyOk(command, &catalog_);
     const Catalog recovered = catalog_;
@@ -36,14 +36,14 @@ class PlacementRecoveryTest : public ::testing::Test {
     EXPECT_EQ(catalog_, recovered) << "repeating the command must have no effect";
   }
 
-  static bool IsRejected(const RecoverySurvey& survey, const std::string& expected_message) {
-    const Status status = PlanRecovery(survey).status();
+  static bool IsRejected(const RecoveryInput& input, const std::string& expected_message) {
+    const Status status = PlanRecovery(input).status();
     return ReasonOf(status) == Reason::kInvalidArgument &&
            std::string(status.message()).find(expected_message) != std::string::npos;
   }
 
   Catalog catalog_;
-  RecoverySurvey survey_;
+  RecoveryInput input_;
 };
 
 TEST_F(PlacementRecoveryTest, SurvivorBecomesTheOnlyMemberUnderANewId) {
@@ -54,62 +54,62 @@ TEST_F(PlacementRecoveryTest, SurvivorBecomesTheOnlyMemberUnderANewId) {
   EXPECT_EQ(catalog_.nodes.at(NodeId(2)).state, cluster::NodeState::kUp);
   EXPECT_EQ(ReasonOf(ApplyCommand({1, testing::Registration(3)}, &catalog_).status()),
             Reason::kInvalidArgument);
-  // Only the other surviving member deletes anything.
+  // Only the other surviving member gets a tombstone; the lost nodes are removed.
   ASSERT_EQ(catalog_.tombstones.size(), 1u);
   EXPECT_EQ(*catalog_.tombstones.begin(),
             (cluster::Tombstone{kPlacementGroup, ReplicaId(2), NodeId(2)}));
 }
 
 TEST_F(PlacementRecoveryTest, StaleSurvivorUsesTheNewestMapAndReusesNoIds) {
-  Catalog lost = catalog_;
-  Create("seen", 2, &lost);
-  survey_.newest = MakeClusterMap(lost);
-  Create("unseen", 3, &lost);
-  testing::ApplyOk({1, testing::Registration(6)}, &lost);
+  Catalog lost_catalog = catalog_;  // the state of the lost majority
+  Create("seen", 2, &lost_catalog);
+  input_.newest_map = MakeClusterMap(lost_catalog);
+  Create("unseen", 3, &lost_catalog);
+  testing::ApplyOk({1, testing::Registration(6)}, &lost_catalog);
   // The survivor's log ends with entries that the majority overwrote.
   Create("overwritten1", 1, &catalog_);
   Create("overwritten2", 1, &catalog_);
   Recover();
   EXPECT_EQ(catalog_.collections.size(), 2u);
-  EXPECT_EQ(catalog_.collections.at("seen"), lost.collections.at("seen"));
-  EXPECT_GT(catalog_.map_version, lost.map_version);
-  EXPECT_GT(catalog_.next_node, lost.next_node);
-  EXPECT_GT(catalog_.next_collection, lost.next_collection);
-  EXPECT_GT(catalog_.next_shard, lost.next_shard);
-  EXPECT_GT(catalog_.next_replica, lost.next_replica);
+  EXPECT_EQ(catalog_.collections.at("seen"), lost_catalog.collections.at("seen"));
+  EXPECT_GT(catalog_.map_version, lost_catalog.map_version);
+  EXPECT_GT(catalog_.next_node, lost_catalog.next_node);
+  EXPECT_GT(catalog_.next_collection, lost_catalog.next_collection);
+  EXPECT_GT(catalog_.next_shard, lost_catalog.next_shard);
+  EXPECT_GT(catalog_.next_replica, lost_catalog.next_replica);
 }
 
-TEST_F(PlacementRecoveryTest, CurrentSurvivorKeepsTheEndOfItsLog) {
+TEST_F(PlacementRecoveryTest, UpToDateSurvivorKeepsItsLogTail) {
   Create("unpublished", 1, &catalog_);
   Recover();
   EXPECT_TRUE(catalog_.collections.contains("unpublished"));
 }
 
 TEST_F(PlacementRecoveryTest, RejectsUnnecessaryOrUnsafeRecovery) {
-  RecoverySurvey survey = survey_;
-  survey.lost.erase(NodeId(3));
-  EXPECT_TRUE(IsRejected(survey, "keeps its quorum"));
-  survey = survey_;
-  survey.lost.insert(NodeId(9));
-  EXPECT_TRUE(IsRejected(survey, "node 9 does not exist"));
-  survey = survey_;
-  survey.lost.insert(NodeId(1));
-  EXPECT_TRUE(IsRejected(survey, "node 1 is running"));
-  survey = survey_;
-  survey.running = {NodeId(4)};
-  EXPECT_TRUE(IsRejected(survey, "node 4 is running"));
-  survey = survey_;
-  survey.responded.clear();
-  EXPECT_TRUE(IsRejected(survey, "did not send its cluster map"));
-  survey = survey_;
-  survey.survivor.replica = ReplicaId(7);
-  EXPECT_TRUE(IsRejected(survey, "not a member"));
+  RecoveryInput input = input_;
+  input.lost.erase(NodeId(3));
+  EXPECT_TRUE(IsRejected(input, "keeps its quorum"));
+  input = input_;
+  input.lost.insert(NodeId(9));
+  EXPECT_TRUE(IsRejected(input, "node 9 does not exist"));
+  input = input_;
+  input.lost.insert(NodeId(1));
+  EXPECT_TRUE(IsRejected(input, "node 1 is running"));
+  input = input_;
+  input.running = {NodeId(4)};
+  EXPECT_TRUE(IsRejected(input, "node 4 is running"));
+  input = input_;
+  input.responded.clear();
+  EXPECT_TRUE(IsRejected(input, "did not send its cluster map"));
+  input = input_;
+  input.survivor.replica = ReplicaId(7);
+  EXPECT_TRUE(IsRejected(input, "not a member"));
 }
 
 TEST_F(PlacementRecoveryTest, DescriptionNamesOnlyTheAffectedShards) {
   Create("gone", 3, &catalog_);
-  survey_.newest = MakeClusterMap(catalog_);
-  const std::string text = DescribeRecovery(survey_);
+  input_.newest_map = MakeClusterMap(catalog_);
+  const std::string text = DescribeRecovery(input_);
   EXPECT_NE(text.find("'gone' loses all its data"), std::string::npos) << text;
   EXPECT_EQ(text.find("'old'"), std::string::npos) << text;
 }

@@ -70,14 +70,14 @@ bool IsMarkedRemoved(const cluster::ClusterMap& map, NodeId node) {
   });
 }
 
-bool AreLostNodesRemoved(const placement::RecoverySurvey& survey) {
+bool AreLostNodesRemoved(const placement::RecoveryInput& survey) {
   return std::all_of(survey.lost.begin(), survey.lost.end(),
                      [&](NodeId node) { return IsMarkedRemoved(*survey.newest, node); });
 }
 
 // A recovering node serves no map, so two nodes that recover at once both fail this step.
 void CollectPeerMaps(const Identity& identity, cluster::PeerChannels* channels,
-                     placement::RecoverySurvey* survey) {
+                     placement::RecoveryInput* survey) {
   const Deadline deadline = SystemClock().Now() + kSurveyTimeMax;
   while (!AreLostNodesRemoved(*survey) && SystemClock().Now() < deadline) {
     const std::vector<cluster::NodeInfo> nodes = placement::NodesWithoutResponse(*survey);
@@ -91,7 +91,7 @@ void CollectPeerMaps(const Identity& identity, cluster::PeerChannels* channels,
   }
 }
 
-void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoverySurvey* survey) {
+void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoveryInput* survey) {
   std::vector<cluster::NodeInfo> nodes = survey->newest->nodes;
   std::erase_if(nodes, [&](const auto& info) { return !survey->lost.contains(info.node); });
   const auto hellos = CallNodes<cluster::ProcessHello>(
@@ -126,7 +126,7 @@ Status RecordPlacementReplica(const std::string& data_dir, ReplicaId replica, Id
 
 // Fills in the survey fields that come from the local data directory.
 Status SurveyLocalState(const std::string& data_dir, const cluster::ClusterMapPtr& checkpointed,
-                        const Identity& identity, placement::RecoverySurvey* survey) {
+                        const Identity& identity, placement::RecoveryInput* survey) {
   survey->survivor = {identity.placement_replica, identity.node};
   if (checkpointed != nullptr) survey->checkpoint_version = checkpointed->version;
   KeepNewer(checkpointed, identity, &survey->newest);
@@ -158,7 +158,7 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
       return RecordPlacementReplica(config.data_dir, replica_in_log, identity);
     }
   }
-  placement::RecoverySurvey survey;
+  placement::RecoveryInput survey;
   survey.lost.insert(config.lost_nodes.begin(), config.lost_nodes.end());
   VECTRON_RETURN_IF_ERROR(SurveyLocalState(config.data_dir, checkpointed, *identity, &survey));
   CollectPeerMaps(*identity, network->channels(), &survey);
