@@ -42,7 +42,7 @@ core::Membership ToRust(const Membership& membership) {
   return out;
 }
 
-void CopyIds(const core::Membership& from, Membership* to) {
+void CopyReplicaIds(const core::Membership& from, Membership* to) {
   to->voters = ToReplicas(from.voters);
   to->learners = ToReplicas(from.learners);
   to->voters_outgoing = ToReplicas(from.voters_outgoing);
@@ -152,8 +152,8 @@ absl::Status RawNode::TransferLeader(ReplicaId to) {
   return core_->ToStatus(core_->node->transfer_leader(to.value()));
 }
 
-absl::Status RawNode::StepDownRemoved() {
-  return core_->ToStatus(core_->node->step_down_removed());
+absl::Status RawNode::StepDownIfRemoved() {
+  return core_->ToStatus(core_->node->step_down_if_removed());
 }
 
 absl::Status RawNode::ReportUnreachable(ReplicaId replica) {
@@ -190,10 +190,10 @@ absl::Status RawNode::TakeReady(Ready* ready) {
   if (from.has_snapshot) {
     ready->snapshot.index = LogIndex(from.snapshot_index);
     ready->snapshot.term = Term(from.snapshot_term);
-    // The core supplies the replica IDs. The snapshot data supplies their nodes.
+    // The core supplies the replica IDs. The snapshot data maps each replica to its node.
     const auto offered = DecodeMembership(ToString(from.snapshot_data));
     if (offered.ok()) membership_.nodes = offered->nodes;
-    CopyIds(from.snapshot_membership, &membership_);
+    CopyReplicaIds(from.snapshot_membership, &membership_);
   }
   return OkStatus();
 }
@@ -213,11 +213,11 @@ absl::Status RawNode::AdvanceApply(LogIndex index) {
 }
 
 absl::Status RawNode::ApplyMembershipChange(std::string_view entry_data) {
-  core::Membership now;
+  core::Membership updated;
   rust::Vec<uint8_t> context;
   VECTRON_RETURN_IF_ERROR(
-      core_->ToStatus(core_->node->apply_conf_change(ToRust(entry_data), now, context)));
-  CopyIds(now, &membership_);
+      core_->ToStatus(core_->node->apply_conf_change(ToRust(entry_data), updated, context)));
+  CopyReplicaIds(updated, &membership_);
   const auto target = DecodeMembership(ToString(context));
   if (target.ok()) {
     for (const auto& [replica, node] : target->nodes) membership_.nodes[replica] = node;

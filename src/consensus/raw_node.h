@@ -51,7 +51,7 @@ class RawNode {
   struct Message {
     ReplicaId to;
     LogIndex snapshot_index;  // Index of the attached snapshot, or 0 if there is none.
-    bool is_urgent = false;   // See GroupMessage.
+    bool is_urgent = false;   // True for heartbeat and election messages.
     std::string bytes;
   };
 
@@ -141,14 +141,14 @@ class RawNode {
   absl::Status ReadIndex(std::string_view context);
   absl::Status TransferLeader(ReplicaId to);
   // If this leader is no longer a voter, transfers leadership and steps down.
-  absl::Status StepDownRemoved();
+  absl::Status StepDownIfRemoved();
   absl::Status ReportUnreachable(ReplicaId replica);
   absl::Status ReportSnapshot(ReplicaId replica, bool delivered);
 
   bool HasReady() const;
   absl::Status TakeReady(Ready* ready);
-  // Replaces TakeReady while a snapshot is being restored. Returns the heartbeat responses that are
-  // safe to send and drops all other messages.
+  // Call instead of TakeReady while a snapshot is being restored. Returns the heartbeat responses
+  // that are safe to send and drops all other messages.
   std::vector<Message> TakeHeartbeatResponses();
   // Reports that all Readys up to `number` are durable.
   absl::Status OnPersisted(uint64_t number);

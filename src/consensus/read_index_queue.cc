@@ -22,7 +22,8 @@ Status ReadIndexQueue::Issue(TimePoint now) {
   if (queued_.empty()) return OkStatus();
   // Batch all waiting reads into one request, because each request costs at least a round trip
   // (Raft thesis section 6.4). The context must be unique, or a response to an older request could
-  // supply a stale read index. The counter restarts with the group, so the time is included too.
+  // supply a stale read index. `next_request_` is reset when the group restarts, so the context
+  // also includes the time.
   std::string context;
   PutFixed64(replica_->self().value(), &context);
   PutFixed64(incarnation_, &context);
@@ -41,7 +42,7 @@ void ReadIndexQueue::OnReadState(const RawNode::ReadState& state) {
   last_read_index_ = std::max(last_read_index_, state.index);
   for (QueuedRead& read : it->second.reads) {
     replica_->WaitApplied(state.index, read.waiter);
-    if (!read.waiter->completed()) unapplied_.push_back(std::move(read.waiter));
+    if (!read.waiter->completed()) awaiting_apply_.push_back(std::move(read.waiter));
   }
   in_flight_.erase(it);
 }
@@ -49,11 +50,11 @@ void ReadIndexQueue::OnReadState(const RawNode::ReadState& state) {
 void ReadIndexQueue::Reject(const Status& error) {
   RetryAll();
   for (const QueuedRead& read : std::exchange(queued_, {})) read.waiter->Complete(error);
-  for (const auto& waiter : std::exchange(unapplied_, {})) waiter->Complete(error);
+  for (const auto& waiter : std::exchange(awaiting_apply_, {})) waiter->Complete(error);
 }
 
 // Requeues read index requests that timed out. Raft does not report a lost request or response.
-void ReadIndexQueue::Retry(TimePoint now) {
+void ReadIndexQueue::RequeueTimedOut(TimePoint now) {
   for (auto it = in_flight_.begin(); it != in_flight_.end();) {
     if (it->second.issued + kReadRetryHeartbeats * options_->heartbeat > now) {
       ++it;
@@ -65,16 +66,16 @@ void ReadIndexQueue::Retry(TimePoint now) {
 }
 
 void ReadIndexQueue::Expire(TimePoint now) {
-  Retry(now);
-  std::erase_if(unapplied_, [](const auto& waiter) { return waiter->completed(); });
+  RequeueTimedOut(now);
+  std::erase_if(awaiting_apply_, [](const auto& waiter) { return waiter->completed(); });
   // Avoid GetStatus when possible, because this also runs for the many hibernated groups.
   const bool leaderless = !queued_.empty() && node_->GetStatus().leader == ReplicaId();
   std::erase_if(queued_, [&](const QueuedRead& read) {
     const Deadline deadline = read.waiter->deadline();
     if (!LeaderWaitExpired(*node_, options_->election_max, read.since, deadline, now)) return false;
-    const bool late = deadline <= now;
+    const bool is_past_deadline = deadline <= now;
     read.waiter->Complete(
-        MakeError(late ? Reason::kDeadlineExceeded : Reason::kUnavailable,
+        MakeError(is_past_deadline ? Reason::kDeadlineExceeded : Reason::kUnavailable,
                   leaderless ? "the group has no leader" : "the group's leader is not responding"));
     return true;
   });

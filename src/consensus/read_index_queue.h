@@ -41,7 +41,7 @@ class ReadIndexQueue {
   Status Issue(TimePoint now);
   void OnReadState(const RawNode::ReadState& state);
   // Requeues all reads that are in flight.
-  void RetryAll() { Retry(TimePoint::max()); }
+  void RetryAll() { RequeueTimedOut(TimePoint::max()); }
 
   // Fails the reads in all stages.
   void Reject(const Status& error);
@@ -58,7 +58,7 @@ class ReadIndexQueue {
     TimePoint issued;
   };
 
-  void Retry(TimePoint now);
+  void RequeueTimedOut(TimePoint now);
 
   RawNode* const node_;
   Replica* const replica_;
@@ -68,7 +68,7 @@ class ReadIndexQueue {
   std::vector<QueuedRead> queued_;
   std::map<std::string, ReadBatch> in_flight_;  // Keyed by the request's context.
   // Reads that have a read index and are waiting for it to be applied.
-  std::vector<WaiterPtr<LogIndex>> unapplied_;
+  std::vector<WaiterPtr<LogIndex>> awaiting_apply_;
   LogIndex last_read_index_;
   uint64_t next_request_ = 1;
 };

@@ -96,13 +96,13 @@ GroupStatus Replica::GetStatus() const {
 }
 
 std::deque<ApplyTask> Replica::DropQueue() {
-  for (const ApplyTask& task : queue_) SubtractQueued(task.block.size());
+  for (const ApplyTask& task : queue_) SubtractQueuedBytes(task.block.size());
   return std::exchange(queue_, {});
 }
 
 void Replica::Fail(const Status& status) {
   SetUnreadable();
-  std::deque<ApplyTask> dropped;  // Group responds to the proposals in these tasks.
+  std::deque<ApplyTask> dropped;  // The Group class fails the proposals in these tasks.
   {
     MutexLock lock(mutex_);
     if (!status_.health.ok()) return;
@@ -117,12 +117,12 @@ Status Replica::health() const {
   return status_.health;
 }
 
-void Replica::AddQueued(size_t bytes) {
+void Replica::AddQueuedBytes(size_t bytes) {
   queued_bytes_.fetch_add(bytes, std::memory_order_relaxed);
   queued_bytes_total_->fetch_add(bytes, std::memory_order_relaxed);
 }
 
-void Replica::SubtractQueued(size_t bytes) {
+void Replica::SubtractQueuedBytes(size_t bytes) {
   queued_bytes_.fetch_sub(bytes, std::memory_order_relaxed);
   queued_bytes_total_->fetch_sub(bytes, std::memory_order_relaxed);
 }
@@ -130,7 +130,7 @@ void Replica::SubtractQueued(size_t bytes) {
 bool Replica::Push(ApplyTask task) {
   MutexLock lock(mutex_);
   if (closed_ || !status_.health.ok()) return false;
-  AddQueued(task.block.size());
+  AddQueuedBytes(task.block.size());
   queue_.push_back(std::move(task));
   // A stalled queue is retried periodically, not on every new entry.
   return !stalled_ && !std::exchange(applying_, true);
@@ -142,7 +142,7 @@ void Replica::PutBack(std::vector<ApplyTask> tasks) {
     applying_ = false;
     stalled_ = true;
     for (; !closed_ && !tasks.empty(); tasks.pop_back()) {
-      AddQueued(tasks.back().block.size());
+      AddQueuedBytes(tasks.back().block.size());
       queue_.push_front(std::move(tasks.back()));
     }
     idle_.NotifyAll();
@@ -166,7 +166,7 @@ std::vector<ApplyTask> Replica::Take(size_t bytes_max) {
     const bool needs_own_batch = !next.snapshot_dir.empty() || !next.in_memory;
     if (!batch.empty() && (needs_own_batch || bytes + next.block.size() > bytes_max)) break;
     bytes += next.block.size();
-    SubtractQueued(next.block.size());
+    SubtractQueuedBytes(next.block.size());
     batch.push_back(std::move(next));
     queue_.pop_front();
     if (needs_own_batch) break;

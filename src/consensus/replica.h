@@ -79,6 +79,7 @@ class Replica {
   void FailWaiters(const Status& error);
   bool HasWaiters() const;
 
+  // Sets the status that GetStatus returns. Keeps the current `health`.
   void Publish(GroupStatus status);
   GroupStatus GetStatus() const;
   // Marks the replica as failed, which stops the group. Only the first error is kept.
@@ -98,8 +99,8 @@ class Replica {
   size_t queued_bytes() const { return queued_bytes_.load(std::memory_order_relaxed); }
   size_t queued_bytes_total() const { return queued_bytes_total_->load(std::memory_order_relaxed); }
 
-  // Bracket a long state machine call made outside the apply queue. Enter returns false if the
-  // replica is closed.
+  // Call Enter before and Leave after a long state machine call made outside the apply queue, so
+  // that AwaitIdle waits for that call. Enter returns false if the replica is closed.
   bool Enter();
   void Leave();
 
@@ -112,8 +113,8 @@ class Replica {
   void Release();
 
  private:
-  void AddQueued(size_t bytes);
-  void SubtractQueued(size_t bytes);
+  void AddQueuedBytes(size_t bytes);
+  void SubtractQueuedBytes(size_t bytes);
   std::deque<ApplyTask> DropQueue() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const GroupId group_;

@@ -6,18 +6,18 @@ namespace vectron::consensus {
 namespace {
 
 // Maximum time that a request without a deadline waits for a leader.
-constexpr std::chrono::seconds kLeaderWait{5};
+constexpr std::chrono::seconds kDefaultLeaderWaitTimeout{5};
 
 }  // namespace
 
 bool RequestTimedOut(TimePoint since, Deadline deadline, TimePoint now) {
-  return deadline == kNoDeadline ? since + kLeaderWait <= now : deadline <= now;
+  return deadline == kNoDeadline ? since + kDefaultLeaderWaitTimeout <= now : deadline <= now;
 }
 
-bool LeaderWaitExpired(const RawNode& node, Duration election_max, TimePoint since,
+bool LeaderWaitExpired(const RawNode& node, Duration election_timeout_max, TimePoint since,
                        Deadline deadline, TimePoint now) {
   if (RequestTimedOut(since, deadline, now)) return true;
-  if (now - since <= election_max) return false;
+  if (now - since <= election_timeout_max) return false;
   // An election would have finished by now. This replica may be partitioned from the new leader.
   const RawNode::Status status = node.GetStatus();
   return !status.is_leader() && !status.is_sole_voter;

@@ -10,8 +10,9 @@ namespace vectron::consensus {
 bool RequestTimedOut(TimePoint since, Deadline deadline, TimePoint now);
 
 // Returns true if a queued request should stop waiting for a leader: it has timed out, or it
-// has waited for more than `election_max` on a replica that is neither leader nor sole voter.
-bool LeaderWaitExpired(const RawNode& node, Duration election_max, TimePoint since,
+// has waited for more than `election_timeout_max` on a replica that is neither leader nor sole
+// voter.
+bool LeaderWaitExpired(const RawNode& node, Duration election_timeout_max, TimePoint since,
                        Deadline deadline, TimePoint now);
 
 }  // namespace vectron::consensus

@@ -16,6 +16,7 @@ namespace vectron::consensus {
 
 // Output that one step worker pass collects from all its groups and then flushes together.
 struct Round {
+  // A replica that is waiting for its Ready `number` to become durable.
   struct Persist {
     std::shared_ptr<Replica> replica;
     uint64_t number = 0;

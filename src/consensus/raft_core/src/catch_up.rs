@@ -91,7 +91,7 @@ impl CatchUp {
             if *id == raft.id
                 || progress.is_paused()
                 || progress.pending_request_snapshot != INVALID_INDEX
-                || !raft.store().is_on_disk_only(first)
+                || !raft.store().is_uncached(first)
             {
                 continue;
             }
@@ -104,7 +104,7 @@ impl CatchUp {
             fetches.push(Fetch {
                 id: self.next_fetch,
                 first_index: first,
-                last_index: raft.store().last_on_disk_only(),
+                last_index: raft.store().last_uncached_index(),
                 bytes_max: raft.max_msg_size,
             });
         }

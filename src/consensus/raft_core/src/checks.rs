@@ -1,5 +1,5 @@
 //! Validates messages before they reach raft-rs. raft-rs trusts its peers, and each message
-//! rejected here would make it panic or misbehave.
+//! assert_rejected here would make it panic or misbehave.
 
 use std::collections::HashSet;
 
@@ -186,7 +186,7 @@ pub mod tests {
     }
 
     #[track_caller]
-    fn rejected(node: &mut Node, m: Message) {
+    fn assert_rejected(node: &mut Node, m: Message) {
         assert_eq!(step(node, m), Outcome::Rejected);
         assert_eq!(node.error(), "");
     }
@@ -210,9 +210,9 @@ pub mod tests {
             MsgCheckQuorum,
             MsgTransferLeader,
         ] {
-            rejected(&mut follower(), message(kind, 0));
-            rejected(&mut follower(), message(kind, 2));
-            rejected(&mut leader(), message(kind, 2));
+            assert_rejected(&mut follower(), message(kind, 0));
+            assert_rejected(&mut follower(), message(kind, 2));
+            assert_rejected(&mut leader(), message(kind, 2));
         }
     }
 
@@ -220,18 +220,18 @@ pub mod tests {
     fn misdirected_messages_are_rejected() {
         let mut m = message(MessageType::MsgHeartbeat, 2);
         m.to = 3;
-        rejected(&mut follower(), m);
+        assert_rejected(&mut follower(), m);
         let mut m = message(MessageType::MsgHeartbeat, 2);
         m.from = 1;
-        rejected(&mut follower(), m);
-        rejected(&mut follower(), message(MessageType::MsgHeartbeat, TERM_MAX + 1));
+        assert_rejected(&mut follower(), m);
+        assert_rejected(&mut follower(), message(MessageType::MsgHeartbeat, TERM_MAX + 1));
     }
 
     #[test]
     fn heartbeat_beyond_the_log_is_rejected() {
         let mut m = message(MessageType::MsgHeartbeat, 2);
         m.commit = 11;
-        rejected(&mut follower(), m.clone());
+        assert_rejected(&mut follower(), m.clone());
         m.commit = 10;
         assert_eq!(step(&mut follower(), m), Outcome::Ok);
     }
@@ -239,17 +239,17 @@ pub mod tests {
     #[test]
     fn malformed_appends_are_rejected() {
         let mut node = follower();
-        rejected(&mut node, append(10, 1, vec![entry(12, 2)]));
-        rejected(&mut node, append(10, 1, vec![entry(11, 2), entry(13, 2)]));
-        rejected(&mut node, append(10, 1, vec![entry(11, 3)]));
-        rejected(&mut node, append(10, 2, vec![entry(11, 1)]));
-        rejected(&mut node, append(5, 1, vec![entry(6, 2)]));
-        rejected(&mut node, append(11, 0, vec![]));
-        rejected(&mut node, append(0, 1, vec![]));
+        assert_rejected(&mut node, append(10, 1, vec![entry(12, 2)]));
+        assert_rejected(&mut node, append(10, 1, vec![entry(11, 2), entry(13, 2)]));
+        assert_rejected(&mut node, append(10, 1, vec![entry(11, 3)]));
+        assert_rejected(&mut node, append(10, 2, vec![entry(11, 1)]));
+        assert_rejected(&mut node, append(5, 1, vec![entry(6, 2)]));
+        assert_rejected(&mut node, append(11, 0, vec![]));
+        assert_rejected(&mut node, append(0, 1, vec![]));
         let mut non_member = append(10, 1, vec![entry(11, 1)]);
         non_member.term = 0;
         non_member.from = 9;
-        rejected(&mut node, non_member);
+        assert_rejected(&mut node, non_member);
         assert_eq!(step(&mut node, append(10, 1, vec![entry(11, 2)])), Outcome::Ok);
         assert_eq!(step(&mut node, append(6, 1, vec![entry(7, 2)])), Outcome::Ok);
     }
@@ -259,25 +259,25 @@ pub mod tests {
         let mut node = leader();
         let mut m = message(MessageType::MsgAppendResponse, 2);
         m.index = 12;
-        rejected(&mut node, m.clone());
+        assert_rejected(&mut node, m.clone());
         m.index = 11;
         assert_eq!(step(&mut node, m.clone()), Outcome::Ok);
         m.reject = true;
         m.reject_hint = 12;
-        rejected(&mut node, m);
+        assert_rejected(&mut node, m);
     }
 
     #[test]
     fn malformed_read_index_is_rejected() {
-        rejected(&mut leader(), message(MessageType::MsgReadIndex, 0));
-        rejected(&mut follower(), message(MessageType::MsgReadIndex, 2));
+        assert_rejected(&mut leader(), message(MessageType::MsgReadIndex, 0));
+        assert_rejected(&mut follower(), message(MessageType::MsgReadIndex, 2));
         let mut m = message(MessageType::MsgReadIndex, 2);
         m.set_entries(vec![entry(0, 0)].into());
-        rejected(&mut follower(), m.clone());
+        assert_rejected(&mut follower(), m.clone());
         m.set_msg_type(MessageType::MsgReadIndexResp);
         m.term = 0;
-        rejected(&mut follower(), m);
-        rejected(&mut follower(), message(MessageType::MsgReadIndexResp, 2));
+        assert_rejected(&mut follower(), m);
+        assert_rejected(&mut follower(), message(MessageType::MsgReadIndexResp, 2));
     }
 
     #[test]
@@ -293,15 +293,15 @@ pub mod tests {
             conf_change_indexes: vec![],
         };
         let mut node = new_node(&config, &state).ok().unwrap();
-        rejected(&mut node, message(MessageType::MsgRequestVote, 2));
-        rejected(&mut node, message(MessageType::MsgRequestPreVote, 2));
+        assert_rejected(&mut node, message(MessageType::MsgRequestVote, 2));
+        assert_rejected(&mut node, message(MessageType::MsgRequestPreVote, 2));
     }
 
     #[test]
     fn non_member_cannot_trigger_an_election() {
         let mut m = message(MessageType::MsgTimeoutNow, 1);
         m.from = 9;
-        rejected(&mut follower(), m);
+        assert_rejected(&mut follower(), m);
     }
 
     fn snapshot(voters: &[u64], learners: &[u64]) -> Message {
@@ -317,10 +317,10 @@ pub mod tests {
 
     #[test]
     fn invalid_snapshots_are_rejected() {
-        rejected(&mut follower(), snapshot(&[], &[1, 2]));
-        rejected(&mut follower(), snapshot(&[1, 2], &[2]));
-        rejected(&mut follower(), snapshot(&[1, 2, 2], &[]));
-        rejected(&mut follower(), message(MessageType::MsgSnapshot, 2));
+        assert_rejected(&mut follower(), snapshot(&[], &[1, 2]));
+        assert_rejected(&mut follower(), snapshot(&[1, 2], &[2]));
+        assert_rejected(&mut follower(), snapshot(&[1, 2, 2], &[]));
+        assert_rejected(&mut follower(), message(MessageType::MsgSnapshot, 2));
         assert_eq!(step(&mut follower(), snapshot(&[1, 2], &[3])), Outcome::Ok);
     }
 

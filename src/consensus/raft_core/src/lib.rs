@@ -180,7 +180,7 @@ mod ffi {
         fn propose_membership(self: &mut Node, target: &Membership, context: &[u8]) -> Outcome;
         fn read_index(self: &mut Node, context: &[u8]) -> Outcome;
         fn transfer_leader(self: &mut Node, to: u64) -> Outcome;
-        fn step_down_removed(self: &mut Node) -> Outcome;
+        fn step_down_if_removed(self: &mut Node) -> Outcome;
         fn report_unreachable(self: &mut Node, id: u64) -> Outcome;
         fn report_snapshot(self: &mut Node, id: u64, ok: bool) -> Outcome;
 

@@ -2,14 +2,15 @@
 //!
 //! A read index is valid if a quorum was still in the leader's term after the read began (Raft
 //! thesis section 6.4). raft-rs always establishes that with a round of heartbeats. But a request
-//! that carries the follower's term proves as much as that follower's heartbeat response, and
+//! that carries the follower's term is equivalent to that follower's heartbeat response, and
 //! in a group of three, the follower and the leader are a quorum.
 
 use raft::eraftpb::{Entry, Message, MessageType};
 use raft::{Raft, StateRole, Storage};
 
 /// Returns a read index request for this replica to step. The replica's term is in `log_term`,
-/// because raft-rs requires `term` to be 0. A leader that ignores the field sends heartbeats.
+/// because raft-rs requires `term` to be 0. A leader that does not check `log_term` falls back to
+/// a round of heartbeats.
 pub fn request(raft: &Raft<impl Storage>, context: &[u8]) -> Message {
     let mut entry = Entry::default();
     entry.data = context.to_vec().into();
@@ -25,7 +26,7 @@ pub fn confirm(raft: &Raft<impl Storage>, request: &Message) -> Option<Message> 
     let is_confirmed = request.get_msg_type() == MessageType::MsgReadIndex
         && raft.state == StateRole::Leader
         && request.log_term == raft.term
-        // Until then, the commit index may be behind that of an earlier leader.
+        // Until the leader commits in its term, its commit index may be behind an earlier leader's.
         && raft.commit_to_current_term()
         // Ignores learners, and requires both majorities of a joint configuration.
         && raft.prs().has_quorum(&[raft.id, request.from].into_iter().collect());
@@ -85,7 +86,7 @@ mod tests {
         sent(node);
     }
 
-    /// Returns the types of the messages that a request from a replica in `term` causes.
+    /// Returns the types of the messages sent after a read index request from `from` in `term`.
     fn send_request(node: &mut Node, from: u64, term: u64) -> Vec<MessageType> {
         let mut request = message(MsgReadIndex, 0);
         request.from = from;
