@@ -1,5 +1,5 @@
 //! Validates messages before they reach raft-rs. raft-rs trusts its peers, and each message
-//! assert_rejected here would make it panic or misbehave.
+//! rejected here would make it panic or misbehave.
 
 use std::collections::HashSet;
 
