@@ -20,7 +20,7 @@ struct FilterContext {
   // ShardState::relocations_ended, read before `view` was taken.
   uint64_t relocations_ended = 0;
   const PayloadPath* values_path = nullptr;  // Optional extra path whose values the read needs.
-  bool declares_indexes = false;  // The filter lists the fields with a declared payload index.
+  bool declares_indexes = false;             // True if `filter` lists the declared payload indexes.
 };
 
 }  // namespace vectron::shard

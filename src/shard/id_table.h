@@ -11,7 +11,7 @@ namespace vectron::shard {
 
 // Open-addressing hash table that maps point ids to slots. Each 8-byte entry holds a 32-bit hash
 // and a slot. The ids are stored only as labels in the index, so callers supply the equality check.
-// The table uses linear probing. Home positions increase with the hash, so growing the table is one
+// The table uses linear probing. Home buckets increase with the hash, so growing the table is one
 // sequential pass.
 //
 // Concurrent reads are safe; writes require external synchronization.
@@ -47,7 +47,7 @@ class IdTable {
     index::Slot slot = index::kNoSlot;
   };
 
-  // Monotonic in the hash.
+  // Returns the first position to probe. It increases monotonically with the hash.
   size_t HomeBucket(uint32_t hash) const {
     return static_cast<size_t>((static_cast<uint64_t>(hash) * entries_.size()) >> 32);
   }

@@ -199,7 +199,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
     std::vector<PointId> rewritten;
     if (needs_recheck && slots.has_value()) {
       constexpr size_t kRewrittenMax = 100;
-      rewritten = filter_context->payload_indexes->RewrittenOf(selected, kRewrittenMax + 1);
+      rewritten = filter_context->payload_indexes->OverwrittenPoints(selected, kRewrittenMax + 1);
       if (rewritten.size() > kRewrittenMax) {
         slots.reset();
         continue;

@@ -103,8 +103,9 @@ void Column::AddPostings(std::shared_ptr<const TextAnalyzer> analyzer) {
 }
 
 const TextPostings* Column::PostingsFor(const MatchText& match) const {
-  const auto it = std::find_if(text_postings_.begin(), text_postings_.end(),
-                               [&](const TextPostings& postings) { return postings.IsFor(match); });
+  const auto it =
+      std::find_if(text_postings_.begin(), text_postings_.end(),
+                   [&](const TextPostings& postings) { return postings.HasSameAnalyzer(match); });
   return it == text_postings_.end() ? nullptr : &*it;
 }
 

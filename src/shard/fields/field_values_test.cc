@@ -23,7 +23,7 @@ class FieldValuesTest : public ShardFixture {
  protected:
   FieldValuesTest() { Start(); }
 
-  Point WithPayload(uint64_t id, std::string payload) {
+  Point PointWithPayload(uint64_t id, std::string payload) {
     Point point = MakePoint(PointId(id), &random_);
     point.payload = std::move(payload);
     return point;
@@ -49,7 +49,8 @@ class FieldValuesTest : public ShardFixture {
     const uint64_t id = random_.Below(80);
     const auto x = RandomValue();
     ASSERT_TRUE(
-        Upsert({WithPayload(id, fmt::format(R"({{"x":{},"y":{}}})", x, random_.Below(3)))}).ok());
+        Upsert({PointWithPayload(id, fmt::format(R"({{"x":{},"y":{}}})", x, random_.Below(3)))})
+            .ok());
     if (random_.Below(5) == 0) {
       ASSERT_TRUE(Write(DeletePoints{{PointId(random_.Below(80))}}).ok());
     }
@@ -75,7 +76,7 @@ class FieldValuesTest : public ShardFixture {
     }
   }
 
-  std::vector<std::pair<AggregationValue, uint64_t>> CountByPayloads(
+  std::vector<std::pair<AggregationValue, uint64_t>> ExpectedCounts(
       const std::string& filter) const {
     std::map<AggregationValue, std::set<PointId>> ids_by_value;
     ForEachValue(filter, [&](const PointId& id, PayloadValue value) {
@@ -94,7 +95,7 @@ class FieldValuesTest : public ShardFixture {
   }
 
   using OrderedIds = std::vector<std::pair<double, PointId>>;
-  OrderedIds OrderByPayloads(const std::string& filter, const OrderBy& order) const {
+  OrderedIds ExpectedOrder(const std::string& filter, const OrderBy& order) const {
     std::set<std::pair<double, PointId>> found;
     const double sign = order.is_descending ? -1 : 1;
     ForEachValue(filter, [&](const PointId& id, PayloadValue value) {
@@ -127,23 +128,23 @@ TEST_F(FieldValuesTest, FacetCountsMatchPayloadsUnderWrites) {
     // The last filter is selective enough that the payloads are read instead of the column.
     for (const std::string filter :
          {R"()", R"({"must":[{"key":"y","match":{"value":1}}]})", R"({"must":[{"has_id":[7]}]})"}) {
-      auto expected = CountByPayloads(filter);
+      auto expected = ExpectedCounts(filter);
       const auto all = shard_->Aggregate(
           {.spec = FieldAggregation{*PayloadPath::Parse("x"), 0}, .filter = JsonFilter(filter)});
       ASSERT_TRUE(all.ok()) << all.status();
       ASSERT_EQ(all->counts, expected) << filter;
       ASSERT_EQ(all->point_count, *shard_->Count(JsonFilter(filter)));
       expected.resize(std::min<size_t>(expected.size(), 3));
-      const auto filtered = shard_->Aggregate(
+      const auto top_three = shard_->Aggregate(
           {.spec = FieldAggregation{*PayloadPath::Parse("x"), 3}, .filter = JsonFilter(filter)});
-      ASSERT_EQ(filtered->counts, expected) << filter;
+      ASSERT_EQ(top_three->counts, expected) << filter;
     }
   }
 }
 
 TEST_F(FieldValuesTest, TooManyValuesAreAnError) {
   for (uint64_t id = 0; id < 100; ++id) {
-    ASSERT_TRUE(Upsert({WithPayload(id, fmt::format(R"({{"x":"value {}"}})", id))}).ok());
+    ASSERT_TRUE(Upsert({PointWithPayload(id, fmt::format(R"({{"x":"value {}"}})", id))}).ok());
   }
   AggregationQuery query{.spec = FieldAggregation{*PayloadPath::Parse("x"), 0}};
   ReadLimits limits{.bytes_max = 1'000};
@@ -161,7 +162,7 @@ TEST_F(FieldValuesTest, OrderedScrollMatchesPayloadsUnderWrites) {
     if (random_.Below(4) == 0) order.start_from = static_cast<double>(random_.Below(17)) / 2;
     const std::string filter =
         random_.Below(2) == 0 ? "" : R"({"must":[{"key":"y","match":{"value":1}}]})";
-    OrderedIds expected = OrderByPayloads(filter, order);
+    OrderedIds expected = ExpectedOrder(filter, order);
     const uint32_t limit = 1 + static_cast<uint32_t>(random_.Below(100));
     expected.resize(std::min<size_t>(expected.size(), limit));
     const auto page =
@@ -181,7 +182,8 @@ TEST_F(FieldValuesTest, OrderedScrollMatchesPayloadsUnderWrites) {
 TEST_F(FieldValuesTest, LargeIntegersKeepTheirOrder) {
   constexpr int64_t kLarge = (int64_t{1} << 53) + 1;  // not representable as a double
   for (uint64_t id = 0; id < 4; ++id) {
-    ASSERT_TRUE(Upsert({WithPayload(id, fmt::format(R"({{"x":{}}})", kLarge + int64_t(id)))}).ok());
+    ASSERT_TRUE(
+        Upsert({PointWithPayload(id, fmt::format(R"({{"x":{}}})", kLarge + int64_t(id)))}).ok());
   }
   const OrderBy order{.path = *PayloadPath::Parse("x"), .start_from = kLarge + 1};
   const auto page = shard_->Scroll({.limit = 2, .order_by = order}, {});
@@ -195,7 +197,7 @@ TEST_F(FieldValuesTest, LargeIntegersKeepTheirOrder) {
 
 TEST_F(FieldValuesTest, SamplesAreRandomAndRepeatable) {
   for (uint64_t id = 0; id < 200; ++id) {
-    ASSERT_TRUE(Upsert({WithPayload(id, fmt::format(R"({{"x":{}}})", id % 2))}).ok());
+    ASSERT_TRUE(Upsert({PointWithPayload(id, fmt::format(R"({{"x":{}}})", id % 2))}).ok());
   }
   std::map<PointId, int> seen;
   for (uint64_t seed = 0; seed < 200; ++seed) {

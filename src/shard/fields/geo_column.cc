@@ -35,9 +35,9 @@ GeoColumn::Bounds GeoColumn::BoundsOf(const GeoCircle& circle) {
   // A circle that contains a pole spans all longitudes.
   if (bounds.south <= -90 || bounds.north >= 90) return bounds;
   const double sine = std::sin(angle * (M_PI / 180)) / std::cos(circle.center.lat * (M_PI / 180));
-  const double half = Degrees(std::asin(std::min(1.0, sine))) + kMargin;
-  bounds.west = circle.center.lon - half;
-  bounds.east = circle.center.lon + half;
+  const double half_width = Degrees(std::asin(std::min(1.0, sine))) + kMargin;
+  bounds.west = circle.center.lon - half_width;
+  bounds.east = circle.center.lon + half_width;
   if (bounds.west < -180) bounds.west += 360;
   if (bounds.east > 180) bounds.east -= 360;
   return bounds;

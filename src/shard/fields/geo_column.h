@@ -20,7 +20,8 @@ namespace vectron::shard {
 // Concurrent reads are safe; writes require external synchronization.
 class GeoColumn {
  public:
-  // `location` must be in range, as the results of GeoPointOf are.
+  // Indexes `location` for version `number`. It must have a valid latitude and longitude, which
+  // GeoPointOf guarantees.
   void Add(const GeoPoint& location, uint32_t number);
   // Appends the versions with a location in `area` to `numbers`, in no particular order.
   template <typename Area>
@@ -31,11 +32,11 @@ class GeoColumn {
   struct Location {
     int32_t strip = 0;
     uint32_t number = 0;
-    GeoPoint at;
+    GeoPoint point;
 
     bool operator<(const Location& other) const {
-      return std::tie(strip, at.lon, at.lat, number) <
-             std::tie(other.strip, other.at.lon, other.at.lat, other.number);
+      return std::tie(strip, point.lon, point.lat, number) <
+             std::tie(other.strip, other.point.lon, other.point.lat, other.number);
     }
   };
   // In degrees. `west` is greater than `east` if the box spans the antimeridian.
@@ -58,9 +59,9 @@ template <typename Area>
 void GeoColumn::Find(const Area& area, std::vector<uint32_t>* numbers) const {
   const auto find_between = [&](int32_t strip, double west, double east) {
     for (auto it = locations_.lower_bound({strip, 0, {-90, west}});
-         it != locations_.end() && it->strip == strip && it->at.lon <= east; ++it) {
+         it != locations_.end() && it->strip == strip && it->point.lon <= east; ++it) {
       if (!ChargeWork(work::kLookup)) return;
-      if (Contains(area, it->at)) numbers->push_back(it->number);
+      if (Contains(area, it->point)) numbers->push_back(it->number);
     }
   };
   const Bounds bounds = BoundsOf(area);

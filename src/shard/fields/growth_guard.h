@@ -14,8 +14,9 @@ namespace vectron::shard {
 class GrowthGuard {
  public:
   GrowthGuard() = default;  // no limit
-  // A declared index may use part of the headroom. Any other column is only a cache, and stops
-  // well before writes would be rejected. `memory` may be null.
+  // The column of a user-declared payload index may use part of the memory headroom. Any other
+  // column is only a cache, and stops growing at 7/8 of the usage at which writes are rejected.
+  // `memory` may be null.
   GrowthGuard(const MemoryLimit* memory, bool is_declared)
       : memory_(memory), is_declared_(is_declared) {}
 

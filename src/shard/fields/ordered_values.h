@@ -32,12 +32,12 @@ class OrderedValues {
   // Like Ascend, but in descending order for values <= `from`.
   template <typename Visit>
   void Descend(Value from, Visit&& visit) const;
-  // Adds the versions whose values satisfy `passes` to `found`. The passing values must form one
-  // interval within [low, high]. Calls `should_continue` once per block and stops if it returns
+  // Adds the versions whose values satisfy `predicate` to `found`. The matching values must form
+  // one interval within [low, high]. Calls `should_continue` once per block and stops if it returns
   // false.
-  template <typename Passes, typename ShouldContinue>
-  void AddRange(Value low, Value high, const Passes& passes, const ShouldContinue& should_continue,
-                VersionSet* found) const;
+  template <typename Predicate, typename ShouldContinue>
+  void AddRange(Value low, Value high, const Predicate& predicate,
+                const ShouldContinue& should_continue, VersionSet* found) const;
 
  private:
   static constexpr size_t kBlockMax = 1'024;
@@ -61,11 +61,11 @@ class OrderedValues {
 
     bool Has(const Entry& entry) const;
     // Returns the entries in order, using `scratch` if they need sorting.
-    const std::vector<Entry>& InOrder(std::vector<Entry>* scratch) const;
+    const std::vector<Entry>& SortedEntries(std::vector<Entry>* scratch) const;
 
     std::vector<Entry> entries;
     size_t sorted_count;  // Length of the sorted prefix of `entries`.
-    Value least;
+    Value min_value;
     VersionSet numbers;
   };
 
@@ -79,8 +79,8 @@ class OrderedValues {
     return static_cast<size_t>(std::lower_bound(last_entries_.begin(), last_entries_.end(), entry) -
                                last_entries_.begin());
   }
-  // Splits the sorted block `at` after its first `count` entries.
-  void Split(size_t at, size_t count);
+  // Splits the sorted block at `block_index` after its first `count` entries.
+  void Split(size_t block_index, size_t count);
 
   std::vector<std::unique_ptr<Block>> blocks_;
   std::vector<Entry> last_entries_;  // The greatest entry of each block.
@@ -89,7 +89,7 @@ class OrderedValues {
 
 template <typename Value>
 OrderedValues<Value>::Block::Block(std::span<const Entry> sorted)
-    : sorted_count(sorted.size()), least(sorted.front().value) {
+    : sorted_count(sorted.size()), min_value(sorted.front().value) {
   entries.reserve(kBlockMax + 1);  // avoids doubling the capacity
   entries.assign(sorted.begin(), sorted.end());
   std::vector<uint32_t> version_numbers;
@@ -107,7 +107,7 @@ bool OrderedValues<Value>::Block::Has(const Entry& entry) const {
 }
 
 template <typename Value>
-auto OrderedValues<Value>::Block::InOrder(std::vector<Entry>* scratch) const
+auto OrderedValues<Value>::Block::SortedEntries(std::vector<Entry>* scratch) const
     -> const std::vector<Entry>& {
   if (sorted_count == entries.size()) return entries;
   *scratch = entries;
@@ -130,7 +130,7 @@ void OrderedValues<Value>::Insert(Value value, uint32_t number) {
   Block& block = *blocks_[at];
   if (!block.numbers.addChecked(number) && block.Has(entry)) return;
   block.entries.push_back(entry);
-  block.least = std::min(block.least, value);
+  block.min_value = std::min(block.min_value, value);
   ++size_;
   const size_t count = block.entries.size();
   if (count <= std::min(block.sorted_count + kUnsortedMax, kBlockMax)) return;
@@ -140,13 +140,13 @@ void OrderedValues<Value>::Insert(Value value, uint32_t number) {
 }
 
 template <typename Value>
-void OrderedValues<Value>::Split(size_t at, size_t count) {
-  const std::unique_ptr<Block> full_block = std::move(blocks_[at]);
+void OrderedValues<Value>::Split(size_t block_index, size_t count) {
+  const std::unique_ptr<Block> full_block = std::move(blocks_[block_index]);
   const std::span<const Entry> entries(full_block->entries);
-  const auto place = static_cast<std::ptrdiff_t>(at);
-  blocks_[at] = std::make_unique<Block>(entries.subspan(count));
-  blocks_.insert(blocks_.begin() + place, std::make_unique<Block>(entries.first(count)));
-  last_entries_.insert(last_entries_.begin() + place, entries[count - 1]);
+  const auto offset = static_cast<std::ptrdiff_t>(block_index);
+  blocks_[block_index] = std::make_unique<Block>(entries.subspan(count));
+  blocks_.insert(blocks_.begin() + offset, std::make_unique<Block>(entries.first(count)));
+  last_entries_.insert(last_entries_.begin() + offset, entries[count - 1]);
 }
 
 template <typename Value>
@@ -155,7 +155,7 @@ void OrderedValues<Value>::Ascend(Value from, Visit&& visit) const {
   const Entry first{from, 0};
   std::vector<Entry> scratch;
   for (size_t at = BlockOf(first); at < blocks_.size(); ++at) {
-    const std::vector<Entry>& entries = blocks_[at]->InOrder(&scratch);
+    const std::vector<Entry>& entries = blocks_[at]->SortedEntries(&scratch);
     for (auto it = std::lower_bound(entries.begin(), entries.end(), first); it != entries.end();
          ++it) {
       if (!visit(Value{it->value}, uint32_t{it->number})) return;
@@ -169,7 +169,7 @@ void OrderedValues<Value>::Descend(Value from, Visit&& visit) const {
   const Entry last{from, UINT32_MAX};
   std::vector<Entry> scratch;
   for (size_t at = std::min(BlockOf(last) + 1, blocks_.size()); at-- > 0;) {
-    const std::vector<Entry>& entries = blocks_[at]->InOrder(&scratch);
+    const std::vector<Entry>& entries = blocks_[at]->SortedEntries(&scratch);
     for (auto it = std::upper_bound(entries.begin(), entries.end(), last); it != entries.begin();) {
       --it;
       if (!visit(Value{it->value}, uint32_t{it->number})) return;
@@ -178,21 +178,21 @@ void OrderedValues<Value>::Descend(Value from, Visit&& visit) const {
 }
 
 template <typename Value>
-template <typename Passes, typename ShouldContinue>
-void OrderedValues<Value>::AddRange(Value low, Value high, const Passes& passes,
+template <typename Predicate, typename ShouldContinue>
+void OrderedValues<Value>::AddRange(Value low, Value high, const Predicate& predicate,
                                     const ShouldContinue& should_continue,
                                     VersionSet* found) const {
   std::vector<uint32_t> version_numbers;
   std::vector<const VersionSet*> sets{found};
   for (size_t at = BlockOf({low, 0}); at < blocks_.size() && should_continue(); ++at) {
     const Block& block = *blocks_[at];
-    if (block.least > high) break;
-    if (passes(block.least) && passes(Value{last_entries_[at].value})) {
+    if (block.min_value > high) break;
+    if (predicate(block.min_value) && predicate(Value{last_entries_[at].value})) {
       sets.push_back(&block.numbers);
       continue;
     }
     for (const Entry& entry : block.entries) {
-      if (passes(Value{entry.value})) version_numbers.push_back(entry.number);
+      if (predicate(Value{entry.value})) version_numbers.push_back(entry.number);
     }
   }
   if (sets.size() > 1) *found = VersionSet::fastunion(sets.size(), sets.data());

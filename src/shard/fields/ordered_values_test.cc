@@ -9,12 +9,12 @@
 namespace vectron::shard {
 namespace {
 
-using ValueAndRow = std::pair<int64_t, uint32_t>;
+using ValueAndVersion = std::pair<int64_t, uint32_t>;
 
-void ExpectSame(const OrderedValues<int64_t>& values, const std::set<ValueAndRow>& model,
-                int64_t low, int64_t high) {
+void ExpectMatchesModel(const OrderedValues<int64_t>& values,
+                        const std::set<ValueAndVersion>& model, int64_t low, int64_t high) {
   ASSERT_EQ(values.size(), model.size());
-  std::vector<ValueAndRow> seen;
+  std::vector<ValueAndVersion> seen;
   const auto visit = [&](int64_t value, uint32_t number) {
     seen.emplace_back(value, number);
     return true;
@@ -41,18 +41,18 @@ TEST(OrderedValues, MatchesStdSetForAnyInsertionOrder) {
   for (const int64_t drift : {0, 1, -1}) {
     for (const uint64_t spread : {1, 5, 100'000}) {
       OrderedValues<int64_t> values;
-      std::set<ValueAndRow> model;
+      std::set<ValueAndVersion> model;
       const auto draw = [&](uint64_t step) {
         return drift * static_cast<int64_t>(step) + static_cast<int64_t>(random.Below(spread));
       };
       for (uint32_t step = 1; step < 6'000; ++step) {
-        const ValueAndRow pair(draw(step), random.Below(3'000));
+        const ValueAndVersion pair(draw(step), random.Below(3'000));
         values.Insert(pair.first, pair.second);
         model.insert(pair);
         if (step % 97 != 1) continue;
         const int64_t a = draw(random.Below(step));
         const int64_t b = draw(random.Below(step));
-        ExpectSame(values, model, std::min(a, b), std::max(a, b));
+        ExpectMatchesModel(values, model, std::min(a, b), std::max(a, b));
       }
     }
   }

@@ -21,13 +21,13 @@ constexpr size_t kObsoleteBytesMin = 64 << 20;
 // Maximum number of columns for paths without a declared index. Every write must update all
 // columns. Filters on further paths scan the payloads.
 constexpr size_t kColumnsMax = 64;
-// Retrying a column that did not fit in memory is expensive.
+// Delay before rebuilding a column that did not fit in memory, because each attempt is expensive.
 constexpr std::chrono::minutes kOversizedRetryDelay{5};
 // Reading one payload takes about as long as scanning this many column values.
 constexpr size_t kValuesPerPayload = 64;
 
 // Returns the work units for one operation on the set.
-uint64_t SetWork(const PayloadIndexes::VersionSet& set) {
+uint64_t SetOperationCost(const PayloadIndexes::VersionSet& set) {
   return work::kRecord + set.getSizeInBytes();
 }
 
@@ -122,21 +122,21 @@ Status PayloadIndexes::ForEachPayload(const storage::Snapshot* snapshot, Visit&&
 
 uint32_t PayloadIndexes::LatestOf(const PointId& id) const {
   const uint32_t number =
-      latest_.Find(IdTable::HashOf(id), [&](uint32_t other) { return ids_[other] == id; });
+      latest_versions_.Find(IdTable::HashOf(id), [&](uint32_t other) { return ids_[other] == id; });
   return number == index::kNoSlot ? 0 : number;
 }
 
 uint32_t PayloadIndexes::NewVersion(const PointId& id) {
   const auto number = static_cast<uint32_t>(ids_.size());
   ids_.push_back(id);
-  const uint32_t before = previous_version_.emplace_back(LatestOf(id));
-  if (before == 0) {
-    latest_.Insert(IdTable::HashOf(id), number);
+  const uint32_t previous = previous_version_.emplace_back(LatestOf(id));
+  if (previous == 0) {
+    latest_versions_.Insert(IdTable::HashOf(id), number);
   } else {
-    latest_.Replace(IdTable::HashOf(id), before, number);
-    visible_.remove(before);
+    latest_versions_.Replace(IdTable::HashOf(id), previous, number);
+    visible_.remove(previous);
   }
-  for (std::vector<index::Slot>& slots : slots_of_) slots.push_back(index::kNoSlot);
+  for (std::vector<index::Slot>& slots : slot_by_version_) slots.push_back(index::kNoSlot);
   return number;
 }
 
@@ -148,24 +148,26 @@ uint32_t PayloadIndexes::VersionAt(const PointId& id, const ReadView& view) cons
 
 Status PayloadIndexes::AssignInitialVersions(const PointIndex& index) {
   VECTRON_ASSIGN_OR_RETURN(const StoreState stored, store_.ReadState());
-  latest_.Reserve(stored.hash.point_count);
+  latest_versions_.Reserve(stored.hash.point_count);
   VECTRON_RETURN_IF_ERROR(ForEachPayload(nullptr, [this](const PointId& id, std::string_view) {
     visible_.add(NewVersion(id));
     return ChargeWorkOrFail(work::kRecord);
   }));
-  slots_ = std::vector<index::TypedSlabArray<std::atomic<uint32_t>>>(store_.schema().size());
-  for (size_t vector = 0; vector < slots_.size(); ++vector) {
-    if (!slots_[vector].Reserve(index.Stats(vector).slot_count + 1)) {
+  version_by_slot_ =
+      std::vector<index::TypedSlabArray<std::atomic<uint32_t>>>(store_.schema().size());
+  for (size_t vector = 0; vector < version_by_slot_.size(); ++vector) {
+    if (!version_by_slot_[vector].Reserve(index.Stats(vector).slot_count + 1)) {
       return MakeError(Reason::kOverloaded, "out of memory for payload indexes");
     }
   }
-  slots_of_.assign(slots_.size(), std::vector<index::Slot>(ids_.size(), index::kNoSlot));
-  versions_with_vector_.resize(slots_.size());
+  slot_by_version_.assign(version_by_slot_.size(),
+                          std::vector<index::Slot>(ids_.size(), index::kNoSlot));
+  versions_with_vector_.resize(version_by_slot_.size());
   index.ForEachLive([this](size_t vector, index::Slot slot, const PointId& id) {
     const uint32_t number = LatestOf(id);
     if (number == 0) return;
-    slots_[vector][slot].store(number, std::memory_order_release);
-    slots_of_[vector][number] = slot;
+    version_by_slot_[vector][slot].store(number, std::memory_order_release);
+    slot_by_version_[vector][number] = slot;
     versions_with_vector_[vector].add(number);
   });
   return OkStatus();
@@ -225,7 +227,8 @@ PayloadIndexes::PendingColumns PayloadIndexes::BeginBuild(const Filter& filter,
     const auto [it, is_new] = pending.columns_.try_emplace(
         name, PathColumn{field.path, {}, 0, {memory_, declared_.contains(name)}});
     Column& column = it->second.column;
-    // A column that lacks postings is replaced by one that has them too.
+    // The existing column lacks the text postings for this condition. Its replacement gets the
+    // existing column's analyzers in addition to the new ones.
     if (is_new && present != columns_.end()) {
       for (const TextPostings& postings : present->second.column.postings())
         column.AddPostings(postings.analyzer());
@@ -240,8 +243,8 @@ PayloadIndexes::PendingColumns PayloadIndexes::BeginBuild(const Filter& filter,
   return pending;
 }
 
-void PayloadIndexes::AddToAll(PayloadValue payload, uint32_t number, Columns* columns,
-                              std::vector<std::string>* dropped) {
+void PayloadIndexes::AddToColumns(PayloadValue payload, uint32_t number, Columns* columns,
+                                  std::vector<std::string>* dropped) {
   for (auto next = columns->begin(); next != columns->end();) {
     const auto it = next++;
     PathColumn& entry = it->second;
@@ -269,7 +272,7 @@ Status PayloadIndexes::AdvanceBuild(const ReadView& view, PendingColumns* pendin
   const auto add = [&](uint32_t number, std::string_view text) -> Status {
     VECTRON_ASSIGN_OR_RETURN(const PayloadValue payload, parser.Parse(text));
     scanned_count_.fetch_add(1, std::memory_order_relaxed);
-    AddToAll(payload, number, &pending->columns_, &pending->oversized_);
+    AddToColumns(payload, number, &pending->columns_, &pending->oversized_);
     return ChargeWorkOrFail(work::kRecord);
   };
   if (pending->columns_.empty()) {
@@ -284,10 +287,10 @@ Status PayloadIndexes::AdvanceBuild(const ReadView& view, PendingColumns* pendin
           return add(number, text);
         }));
   } else {
-    VersionSet before;
-    before.addRange(0, pending->end_);
+    VersionSet already_added;
+    already_added.addRange(0, pending->end_);
     VECTRON_RETURN_IF_ERROR(
-        ForEachRecord(view.visible - before, view,
+        ForEachRecord(view.visible - already_added, view,
                       [&](uint32_t number, const PointId&, const RecordView& record) {
                         return add(number, record.payload);
                       }));
@@ -311,11 +314,11 @@ void PayloadIndexes::Put(const PointId& id, std::string_view payload) {
   // Stored payloads have already been validated.
   const StatusOr<PayloadValue> value = parser.Parse(payload);
   const std::unique_lock lock(mutex_);
-  put_number_ = NewVersion(id);
-  visible_.add(put_number_);
+  last_put_version_ = NewVersion(id);
+  visible_.add(last_put_version_);
   if (!value.ok()) return;
   std::vector<std::string> dropped;
-  AddToAll(*value, put_number_, &columns_, &dropped);
+  AddToColumns(*value, last_put_version_, &columns_, &dropped);
   MarkOversized(dropped);
 }
 
@@ -325,12 +328,13 @@ void PayloadIndexes::Remove(const PointId& id) {
 }
 
 void PayloadIndexes::OnSlot(size_t vector, index::Slot slot) {
-  slots_[vector][slot].store(put_number_, std::memory_order_release);
-  // The next vector may use the following slot. If this allocation fails, so will the vector's.
-  (void)slots_[vector].Reserve(uint64_t{slot} + 2);
+  version_by_slot_[vector][slot].store(last_put_version_, std::memory_order_release);
+  // Reserve the following slot, which the next vector may use. A failure can be ignored, because
+  // allocating that vector would fail too.
+  (void)version_by_slot_[vector].Reserve(uint64_t{slot} + 2);
   const std::unique_lock lock(mutex_);
-  slots_of_[vector][put_number_] = slot;
-  versions_with_vector_[vector].add(put_number_);
+  slot_by_version_[vector][last_put_version_] = slot;
+  versions_with_vector_[vector].add(last_put_version_);
 }
 
 bool PayloadIndexes::IsStale() const {
@@ -362,10 +366,10 @@ PayloadIndexes::ReadViewPtr PayloadIndexes::NewViewWithIdSets(
 }
 
 void PayloadIndexes::EndWrites(LogIndex applied) {
-  ReadViewPtr before;  // destroyed after the lock is released
+  ReadViewPtr old_view;  // destroyed after the lock is released
   {
     MutexLock lock(view_mutex_);
-    before = std::move(latest_view_);
+    old_view = std::move(latest_view_);
     latest_view_ = nullptr;
     if (!std::exchange(is_view_requested_, false)) return;
   }
@@ -393,14 +397,14 @@ std::optional<PayloadIndexes::VersionSet> PayloadIndexes::SlotsOf(const VersionS
   if (count * kListSlotsDivisor > visible_.cardinality()) return std::nullopt;
   std::vector<uint32_t> slots(count);
   selected.toUint32Array(slots.data());
-  const std::vector<index::Slot>& slots_of = slots_of_[vector];
-  for (uint32_t& number : slots) number = slots_of[number];
+  const std::vector<index::Slot>& slot_by_version = slot_by_version_[vector];
+  for (uint32_t& number : slots) number = slot_by_version[number];
   std::erase(slots, index::kNoSlot);
   return MakeVersionSet(std::move(slots));
 }
 
-std::vector<PointId> PayloadIndexes::RewrittenOf(const VersionSet& selected,
-                                                 size_t count_max) const {
+std::vector<PointId> PayloadIndexes::OverwrittenPoints(const VersionSet& selected,
+                                                       size_t count_max) const {
   std::vector<PointId> rewritten;
   const std::shared_lock lock(mutex_);
   if (selected.isSubset(visible_)) return rewritten;
@@ -448,16 +452,16 @@ StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Filter& filter,
                                                           VersionSet candidates,
                                                           const ReadView& view) const {
   // Evaluate indexed conditions first, so that the others read fewer payloads.
-  std::vector<const Condition*> rest;
+  std::vector<const Condition*> unindexed_conditions;
   for (const Condition& condition : filter.must) {
-    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(candidates)));
+    VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetOperationCost(candidates)));
     if (const std::optional<VersionSet> found = FindInColumns(condition, view)) {
       candidates &= *found;
     } else {
-      rest.push_back(&condition);
+      unindexed_conditions.push_back(&condition);
     }
   }
-  for (const Condition* condition : rest) {
+  for (const Condition* condition : unindexed_conditions) {
     VECTRON_ASSIGN_OR_RETURN(candidates, Find(*condition, candidates, view));
   }
   for (const Condition& condition : filter.must_not) {
@@ -481,7 +485,7 @@ StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Filter& filter,
     VECTRON_ASSIGN_OR_RETURN(const VersionSet found, Find(condition, candidates, view));
     for (size_t i = at_least.size(); i-- > 1;) {
       if (at_least[i - 1].isEmpty()) continue;
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(found)));
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetOperationCost(found)));
       if (at_least[i].isEmpty() && at_least[i - 1].intersect(found))
         VECTRON_RETURN_IF_ERROR(memory.Add(candidates.getSizeInBytes()));
       at_least[i] |= at_least[i - 1] & found;
@@ -494,7 +498,7 @@ StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Filter& filter,
 StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Condition& condition,
                                                           const VersionSet& candidates,
                                                           const ReadView& view) const {
-  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(candidates)));
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetOperationCost(candidates)));
   if (const auto* filter = std::get_if<Filter>(&condition.body)) {
     return Find(*filter, candidates, view);
   }
@@ -506,7 +510,7 @@ StatusOr<PayloadIndexes::VersionSet> PayloadIndexes::Find(const Condition& condi
   VersionSet narrowed = candidates;
   if (const auto* nested = std::get_if<Nested>(&condition.body)) {
     for (const Condition& implied : ImpliedBy(*nested)) {
-      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetWork(candidates)));
+      VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(SetOperationCost(candidates)));
       if (const std::optional<VersionSet> found = FindInColumns(implied, view)) narrowed &= *found;
     }
   }

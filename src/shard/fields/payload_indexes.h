@@ -58,7 +58,7 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
     StringMap<std::shared_ptr<const VersionSet>> id_sets = {};  // Set by NewViewWithIdSets.
   };
   using ReadViewPtr = std::shared_ptr<const ReadView>;
-  // Columns under construction. They catch up through successive read views.
+  // Columns under construction. Each AdvanceBuild call adds the versions up to a newer read view.
   class PendingColumns;
 
   // A column that outgrows `memory` (null means unlimited) is dropped, and filters on its path scan
@@ -124,18 +124,18 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   // Returns true if the slot's version is in `selected` or is newer than the view.
   bool Passes(const VersionSet& selected, const ReadView& view, size_t vector,
               index::Slot slot) const {
-    const uint32_t number = slots_[vector][slot].load(std::memory_order_acquire);
+    const uint32_t number = version_by_slot_[vector][slot].load(std::memory_order_acquire);
     return number == 0 || number >= view.end || selected.contains(number);
   }
   // Returns true if the slot's version is in `selected`.
   bool Holds(const VersionSet& selected, size_t vector, index::Slot slot) const {
-    return selected.contains(slots_[vector][slot].load(std::memory_order_acquire));
+    return selected.contains(version_by_slot_[vector][slot].load(std::memory_order_acquire));
   }
   // Returns the slots of the selected versions, or nullopt if there are so many that calling Passes
   // per slot is faster.
   std::optional<VersionSet> SlotsOf(const VersionSet& selected, size_t vector) const;
   // Returns up to `count_max` points whose selected version has since been overwritten.
-  std::vector<PointId> RewrittenOf(const VersionSet& selected, size_t count_max) const;
+  std::vector<PointId> OverwrittenPoints(const VersionSet& selected, size_t count_max) const;
   // Returns the first `count_max` selected points in id order, starting at `from`.
   std::vector<PointId> PointsOf(const VersionSet& selected, const std::optional<PointId>& from,
                                 size_t count_max) const;
@@ -161,7 +161,7 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   struct PathColumn {
     PayloadPath path;
     Column column;
-    // The column is complete for views whose `end` is at least this.
+    // The column is complete only for views with `end` >= `since`.
     uint32_t since = 0;
     GrowthGuard guard;
   };
@@ -172,8 +172,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   Status ForEachPayload(const storage::Snapshot* snapshot, Visit&& visit) const;
   // Adds a version to all `columns`. Erases the columns that cannot grow and appends their paths to
   // `dropped`.
-  static void AddToAll(PayloadValue payload, uint32_t number, Columns* columns,
-                       std::vector<std::string>* dropped);
+  static void AddToColumns(PayloadValue payload, uint32_t number, Columns* columns,
+                           std::vector<std::string>* dropped);
   // Requires an exclusive lock on `mutex_`.
   void MarkOversized(const std::vector<std::string>& paths);
   // Allocates the point's next version number and hides its previous version.
@@ -211,7 +211,8 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   const MemoryLimit* const memory_;
   const Clock& clock_;
 
-  // Readers hold it while they use a column. The writer holds it exclusively for updates.
+  // Readers hold a shared lock while they use a column. The writer holds it exclusively for
+  // updates.
   mutable FairSharedMutex mutex_;
   Columns columns_;
   StringSet declared_;
@@ -219,7 +220,7 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
   mutable std::atomic<uint64_t> scanned_count_{0};
   // Per vector number, the versions that have that vector.
   std::vector<VersionSet> versions_with_vector_;
-  IdTable latest_;  // Id -> latest version, stored as the slot. Deletes have versions too.
+  IdTable latest_versions_;  // Id -> latest version (in the slot field), including deletes.
   // Indexed by version number, from 1: the point's id and its previous version (0 if none).
   std::deque<PointId> ids_{PointId()};
   std::vector<uint32_t> previous_version_{0};
@@ -227,9 +228,9 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
 
   // [vector][slot] -> version, or 0 if not yet assigned. Modified by the writer and read without a
   // lock.
-  std::vector<index::TypedSlabArray<std::atomic<uint32_t>>> slots_;
-  std::vector<std::vector<index::Slot>> slots_of_;  // [vector][version] -> slot.
-  uint32_t put_number_ = 0;
+  std::vector<index::TypedSlabArray<std::atomic<uint32_t>>> version_by_slot_;
+  std::vector<std::vector<index::Slot>> slot_by_version_;  // [vector][version] -> slot.
+  uint32_t last_put_version_ = 0;
 
   mutable Mutex view_mutex_;
   ReadViewPtr latest_view_ ABSL_GUARDED_BY(view_mutex_);

@@ -296,7 +296,7 @@ TEST_F(FilteredShardTest, DeclaredIndexIgnoresColumnLimitAndIsFreedOnDrop) {
             10u);
 }
 
-TEST_F(FilteredShardTest, ACancelledReadLeavesNoPartialColumn) {
+TEST_F(FilteredShardTest, ReadOverBudgetLeavesNoPartialColumn) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 500; ++id) points.push_back({PointId(id), {}, R"({"t":"red pear"})"});
   ASSERT_TRUE(Upsert(points).ok());

@@ -25,7 +25,7 @@ class TextPostings {
       : analyzer_(std::move(analyzer)) {}
 
   // Returns true if `match` uses the same analyzer settings.
-  bool IsFor(const MatchText& match) const {
+  bool HasSameAnalyzer(const MatchText& match) const {
     return match.analyzer != nullptr && match.analyzer->analysis() == analyzer_->analysis();
   }
   const std::shared_ptr<const TextAnalyzer>& analyzer() const { return analyzer_; }

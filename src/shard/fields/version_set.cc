@@ -15,9 +15,9 @@ namespace vectron::shard {
     for (const uint32_t number : numbers) bits[number / 64] |= uint64_t{1} << (number % 64);
     numbers.clear();
     for (size_t i = 0; i < bits.size(); ++i) {
-      for (uint64_t left = bits[i]; left != 0; left &= left - 1) {
+      for (uint64_t remaining = bits[i]; remaining != 0; remaining &= remaining - 1) {
         numbers.push_back(static_cast<uint32_t>(64 * i) +
-                          static_cast<uint32_t>(std::countr_zero(left)));
+                          static_cast<uint32_t>(std::countr_zero(remaining)));
       }
     }
   }
