@@ -103,7 +103,7 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
     VECTRON_ASSIGN_OR_RETURN(path, directory.PrepareNext());
   }
   ShardState::InitialState first;
-  if (!is_new || !options.joins) {
+  if (!is_new || !options.is_joining) {
     first.description = std::make_shared<const Description>(options.description);
   }
   VECTRON_ASSIGN_OR_RETURN(
@@ -111,7 +111,7 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
       ShardState::Open(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen, first,
                        options, environment, shard->states_.epochs()));
   if (is_new) VECTRON_RETURN_IF_ERROR(directory.SwitchToNext());
-  VECTRON_RETURN_IF_ERROR(directory.RemoveOthers());
+  VECTRON_RETURN_IF_ERROR(directory.RemoveStaleStates());
   if (!is_new && state->serveable()) shard->LogReady(*state);
   shard->states_.Set(std::move(state));
   {
@@ -350,10 +350,12 @@ StatusOr<Command> Shard::Decode(const CommittedEntry& entry) const {
 StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
                                                      std::span<const CommittedEntry> entries) {
   WriteStage stage(*state.store, *state.index, state.store_state);
-  DescriptionPtr needed;
-  StatusOr<std::vector<ApplyResult>> results = StageBatch(state, entries, &stage, &needed);
-  if (needed != nullptr) {
-    VECTRON_RETURN_IF_ERROR(states_.ChangeDescription(std::move(needed), options_, environment_));
+  DescriptionPtr required_description;
+  StatusOr<std::vector<ApplyResult>> results =
+      StageBatch(state, entries, &stage, &required_description);
+  if (required_description != nullptr) {
+    VECTRON_RETURN_IF_ERROR(
+        states_.ChangeDescription(std::move(required_description), options_, environment_));
     return results;
   }
   apply_work_ += stage.work_used();
@@ -381,7 +383,8 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
 
 StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
                                                      std::span<const CommittedEntry> entries,
-                                                     WriteStage* stage, DescriptionPtr* needed) {
+                                                     WriteStage* stage,
+                                                     DescriptionPtr* required_description) {
   std::vector<ApplyResult> results;
   std::vector<consensus::SessionChange> session_changes;
   for (const CommittedEntry& entry : entries) {
@@ -400,7 +403,7 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
     if (DescriptionPtr next = DescriptionNeededBy(command, entry.index, *state.store->description(),
                                                   stage->state())) {
       if (!results.empty()) break;
-      *needed = std::move(next);
+      *required_description = std::move(next);
       return results;
     }
     if (!command.op.has_value()) {
@@ -569,7 +572,7 @@ Status Shard::VerifyFiles(const std::function<Status()>& check_cancelled) const 
     VECTRON_RETURN_IF_ERROR(check_cancelled());
     const auto step = scrub->Step(kStepBytes);
     if (!step.ok()) return state->RecordIfCorrupt(step.status());
-    if (step->is_last) return OkStatus();
+    if (step->is_pass_complete) return OkStatus();
   }
 }
 
@@ -801,8 +804,8 @@ StatusOr<Shard::ScrubProgress> Shard::Scrub(uint64_t bytes_max) {
   }
   const auto progress = state->scrub->Step(bytes_max);
   if (!progress.ok()) return state->RecordIfCorrupt(progress.status());
-  if (progress->is_last) state->scrub.reset();
-  return ScrubProgress{progress->read_bytes, progress->is_last};
+  if (progress->is_pass_complete) state->scrub.reset();
+  return ScrubProgress{progress->read_bytes, progress->is_pass_complete};
 }
 
 Status Shard::Close() {

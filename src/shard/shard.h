@@ -192,7 +192,7 @@ class Shard : public consensus::StateMachine {
   }
   struct ScrubProgress {
     uint64_t read_bytes = 0;
-    bool is_last = false;  // The pass is complete. The next call starts a new one.
+    bool is_pass_complete = false;  // The pass is complete. The next call starts a new one.
   };
   // Verifies the checksums of roughly the next `bytes_max` bytes of the store's files. CORRUPTION
   // is recorded in CorruptionStatus(). After other errors, such as a temporarily unreadable file,
@@ -210,9 +210,10 @@ class Shard : public consensus::StateMachine {
   // Recomputes the hash from the stored data. Slow.
   StatusOr<StateHash> ComputeStateHash() const;
   // Reads all stored data and returns CORRUPTION if it does not match the maintained hash.
-  // Otherwise returns the hash as of `mark`, the log index of an EncodeDescriptionCommand entry.
-  // Returns UNAVAILABLE unless this replica applied that entry recently and since it was opened.
-  // Calls `check_cancelled` every few points and stops if it returns an error.
+  // Otherwise returns the hash as of `mark`. A mark is the log index of an entry, encoded with
+  // EncodeDescriptionCommand, at which every replica records its hash for comparison. Returns
+  // UNAVAILABLE unless this replica applied that entry recently and since it was opened. Calls
+  // `check_cancelled` every few points and stops if it returns an error.
   StatusOr<StateHash> Verify(LogIndex mark, const std::function<Status()>& check_cancelled) const;
 
   // For metrics.
@@ -248,10 +249,10 @@ class Shard : public consensus::StateMachine {
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Adds the writes of a prefix of `entries` to `stage` and returns their results. If the first
   // entry requires a different description, stages nothing and stores that description in
-  // `*needed`.
+  // `*required_description`.
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage,
-      DescriptionPtr* needed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
+      DescriptionPtr* required_description) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Keeps the `on_disk` vectors that `stage` replaces readable for concurrent searches.
   static Status RetainVectors(ShardState& state, const WriteStage& stage);
   // Returns MEMORY_FULL if the sparse vectors in `stage` would take the process over its limit.

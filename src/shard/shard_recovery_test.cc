@@ -235,7 +235,7 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   const auto scrub_all = [&]() -> Status {
     while (true) {
       VECTRON_ASSIGN_OR_RETURN(const Shard::ScrubProgress progress, shard_->Scrub(1));
-      if (progress.is_last) return OkStatus();
+      if (progress.is_pass_complete) return OkStatus();
     }
   };
   EXPECT_TRUE(scrub_all().ok());

@@ -13,7 +13,8 @@ class ShardReplicaTest : public ShardFixture {
  protected:
   ShardReplicaTest() { options_.description.version = 3; }
 
-  // Opens a joining replica whose options, like a changed cluster map, do not match the log.
+  // Opens a joining replica whose options do not match the log, as happens after the cluster map
+  // has changed.
   std::shared_ptr<Shard> OpenJoining() {
     ShardOptions options = options_;
     options.dir = dir_.Join("joining");
@@ -38,18 +39,18 @@ class ShardReplicaTest : public ShardFixture {
   DescriptionPtr SharedDescription() {
     return std::make_shared<const Description>(options_.description);
   }
-  void Log(std::string command) { log_.push_back({{}, std::move(command)}); }
+  void AppendEntry(std::string command) { log_.push_back({{}, std::move(command)}); }
 };
 
 TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromLog) {
   Start();
   EXPECT_FALSE(shard_->IsDescriptionInLog());
-  Log("");  // a new leader's no-op entry
-  Log("");
-  Log(EncodeCommand(UpsertPoints{{{PointId(1), {{"small", {1, 2, 3}}}, ""}}},
-                    {.range_version = 3, .description = SharedDescription()}));
-  Log(EncodeCommand(UpsertPoints{{{PointId(2), {{"small", {1, 2, 4}}}, ""}}},
-                    {.range_version = 3}));
+  AppendEntry("");  // a new leader's no-op entry
+  AppendEntry("");
+  AppendEntry(EncodeCommand(UpsertPoints{{{PointId(1), {{"small", {1, 2, 3}}}, ""}}},
+                            {.range_version = 3, .description = SharedDescription()}));
+  AppendEntry(EncodeCommand(UpsertPoints{{{PointId(2), {{"small", {1, 2, 4}}}, ""}}},
+                            {.range_version = 3}));
   Replay();
   EXPECT_TRUE(shard_->IsDescriptionInLog());
 
@@ -59,7 +60,7 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromLog) {
   EXPECT_EQ(ReasonOf(early_read.status()), Reason::kUnavailable) << early_read.status();
   ASSERT_EQ(ApplyUpTo(other.get(), 2), OkStatus());
   other->RequestFlush();
-  // Restart both while the replica is uninitialized and just after it is initialized.
+  // Restart the replica while it is uninitialized, and again just after it is initialized.
   for (const uint64_t last : {2, 3, 4}) {
     other.reset();
     other = OpenJoining();
@@ -73,7 +74,7 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromLog) {
 
 TEST_F(ShardReplicaTest, DescriptionOnlyEntryInitializesReplica) {
   Start();
-  Log(EncodeDescriptionCommand(SharedDescription()));
+  AppendEntry(EncodeDescriptionCommand(SharedDescription()));
   Replay();
   const std::shared_ptr<Shard> other = OpenJoining();
   ASSERT_EQ(ApplyUpTo(other.get(), 1), OkStatus());
@@ -138,9 +139,9 @@ TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
     log_.push_back({{.session = 5, .sequence = id}, EncodeCommand(op, {.catalog = stamp})});
   };
   write(1, {4, false});
-  Log(EncodeFenceCommand({5, 8}, *SharedDescription()));
-  Log(EncodeFenceCommand({2, 2}, *SharedDescription()));  // an outdated fence has no effect
-  write(1, {4, false});                                   // a retry gets the original result
+  AppendEntry(EncodeFenceCommand({5, 8}, *SharedDescription()));
+  AppendEntry(EncodeFenceCommand({2, 2}, *SharedDescription()));  // an outdated fence has no effect
+  write(1, {4, false});  // a retry gets the original result
   write(2, {4, false});
   write(3, {7, true});
   write(4, {7, false});
@@ -157,7 +158,7 @@ TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
 
 TEST_F(ShardReplicaTest, AnUnknownOperationStopsTheReplica) {
   Start();
-  Log(EncodeDescriptionCommand(SharedDescription()) + "\xf8\x07\x01");
+  AppendEntry(EncodeDescriptionCommand(SharedDescription()) + "\xf8\x07\x01");
   EXPECT_FALSE(ApplyLog(1, 1).ok());
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(0));
 }

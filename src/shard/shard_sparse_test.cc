@@ -9,16 +9,16 @@
 #include "model/testing/json_filter.h"
 #include "shard/testing/shard_fixture.h"
 
-// Tests specific to sparse vectors. Every test that compares a shard with the model also covers
-// their search, storage, replay and snapshots.
+// Tests specific to sparse vectors. Every test that compares a shard with the reference model also
+// covers search, storage, replay and snapshots of sparse vectors.
 
 namespace vectron::shard {
 namespace {
 
 class ShardSparseTest : public ShardFixture {
  protected:
-  static Point MakeWords(uint64_t id, std::vector<uint32_t> indices, std::vector<float> values,
-                         std::string payload = "") {
+  static Point MakeSparsePoint(uint64_t id, std::vector<uint32_t> indices,
+                               std::vector<float> values, std::string payload = "") {
     return {PointId(id), {{"words", std::move(values), std::move(indices)}}, std::move(payload)};
   }
   static SearchQuery QueryFor(std::vector<uint32_t> indices, std::vector<float> values) {
@@ -29,11 +29,11 @@ class ShardSparseTest : public ShardFixture {
     return query;
   }
 
-  using Found = std::vector<std::pair<uint64_t, float>>;
-  Found Search(const SearchQuery& query, const Select& select = {}) const {
+  using IdsAndScores = std::vector<std::pair<uint64_t, float>>;
+  IdsAndScores Search(const SearchQuery& query, const Select& select = {}) const {
     const auto results = shard_->Search(query, select);
     EXPECT_TRUE(results.ok()) << results.status();
-    Found found;
+    IdsAndScores found;
     if (!results.ok()) return found;
     for (const ScoredRecord& result : *results) {
       found.emplace_back(result.record.id.number(), result.score);
@@ -44,18 +44,19 @@ class ShardSparseTest : public ShardFixture {
 
 TEST_F(ShardSparseTest, RanksByDotProductAndOmitsDisjointVectors) {
   Start();
-  ASSERT_TRUE(Upsert({MakeWords(1, {1, 5}, {1, 1}), MakeWords(2, {5}, {3}), MakeWords(3, {7}, {9}),
-                      MakeWords(4, {1}, {-2}), MakeWords(5, {}, {}), MakeWords(6, {1, 5}, {1, 1})})
+  ASSERT_TRUE(Upsert({MakeSparsePoint(1, {1, 5}, {1, 1}), MakeSparsePoint(2, {5}, {3}),
+                      MakeSparsePoint(3, {7}, {9}), MakeSparsePoint(4, {1}, {-2}),
+                      MakeSparsePoint(5, {}, {}), MakeSparsePoint(6, {1, 5}, {1, 1})})
                   .ok());
   SearchQuery query = QueryFor({1, 5, 9}, {1, 2, 1});
-  EXPECT_EQ(Search(query), (Found{{2, 6}, {1, 3}, {6, 3}, {4, -2}}));
+  EXPECT_EQ(Search(query), (IdsAndScores{{2, 6}, {1, 3}, {6, 3}, {4, -2}}));
   query.k = 2;
-  EXPECT_EQ(Search(query), (Found{{2, 6}, {1, 3}}));
+  EXPECT_EQ(Search(query), (IdsAndScores{{2, 6}, {1, 3}}));
   query.after = SearchQuery::Hit{3, PointId(uint64_t{1})};
-  EXPECT_EQ(Search(query), (Found{{6, 3}, {4, -2}}));
+  EXPECT_EQ(Search(query), (IdsAndScores{{6, 3}, {4, -2}}));
   query.after.reset();
   query.params.set_score_threshold(4.0f);
-  EXPECT_EQ(Search(query), (Found{{2, 6}}));
+  EXPECT_EQ(Search(query), (IdsAndScores{{2, 6}}));
   EXPECT_TRUE(Search(QueryFor({}, {})).empty());
 }
 
@@ -66,8 +67,8 @@ TEST_F(ShardSparseTest, SupportsFiltersAndRecordSelection) {
   for (uint64_t id = 0; id < 400; ++id) {
     const auto weight = static_cast<float>(random.Below(100'000));
     points.push_back(
-        MakeWords(id, {static_cast<uint32_t>(id % 5), 90}, {1, weight},
-                  "{\"group\": " + std::to_string(id % 40 == 0 ? 1 : id % 2 * 2) + "}"));
+        MakeSparsePoint(id, {static_cast<uint32_t>(id % 5), 90}, {1, weight},
+                        "{\"group\": " + std::to_string(id % 40 == 0 ? 1 : id % 2 * 2) + "}"));
   }
   ASSERT_TRUE(Upsert(points).ok());
   SearchQuery query = QueryFor({90}, {1});
@@ -75,7 +76,7 @@ TEST_F(ShardSparseTest, SupportsFiltersAndRecordSelection) {
   for (const int group : {0, 1, 2}) {
     query.filter = JsonFilter(R"({"must": [{"key": "group", "match": {"value": )" +
                               std::to_string(group) + "}}]}");
-    Found expected;
+    IdsAndScores expected;
     for (const Point& point : points) {
       if (point.payload.find(": " + std::to_string(group)) == std::string::npos) continue;
       expected.emplace_back(point.id.number(), point.vectors[0].values[1]);
@@ -109,11 +110,12 @@ TEST_F(ShardSparseTest, SupportsFiltersAndRecordSelection) {
   EXPECT_EQ(record.vectors, points[record.id.number()].vectors);
 }
 
-TEST_F(ShardSparseTest, IndexCountsReflectWritesAndRestarts) {
+TEST_F(ShardSparseTest, TermCountsReflectWritesAndRestarts) {
   Start();
-  ASSERT_TRUE(
-      Upsert({MakeWords(1, {1, 2}, {1, 1}), MakeWords(2, {2}, {3}), MakeWords(3, {2}, {1})}).ok());
-  ASSERT_TRUE(Upsert({MakeWords(1, {2, 3}, {1, 1})}).ok());
+  ASSERT_TRUE(Upsert({MakeSparsePoint(1, {1, 2}, {1, 1}), MakeSparsePoint(2, {2}, {3}),
+                      MakeSparsePoint(3, {2}, {1})})
+                  .ok());
+  ASSERT_TRUE(Upsert({MakeSparsePoint(1, {2, 3}, {1, 1})}).ok());
   ASSERT_TRUE(Write(DeletePoints{{PointId(uint64_t{3})}}).ok());
   const auto check = [&] {
     const auto aggregation = shard_->Aggregate({SparseIndexAggregation{"words", {1, 2, 3}}});
@@ -156,8 +158,8 @@ TEST_F(ShardSparseTest, CorruptCheckpointIsRebuiltFromStore) {
 TEST_F(ShardSparseTest, InvalidSparseVectorIsApplicationError) {
   Start();
   const std::vector<std::pair<Point, std::string>> invalid_cases = {
-      {MakeWords(1, {1, 2}, {1}), "has 2 indices and 1 values"},
-      {MakeWords(1, {2, 2}, {1, 1}), "has duplicate or unsorted indices"},
+      {MakeSparsePoint(1, {1, 2}, {1}), "has 2 indices and 1 values"},
+      {MakeSparsePoint(1, {2, 2}, {1, 1}), "has duplicate or unsorted indices"},
       {{PointId(uint64_t{1}), {{"small", {1, 2, 3}, {1, 2, 3}}}, ""}, "cannot have indices"},
   };
   for (const auto& [point, message] : invalid_cases) {

@@ -14,13 +14,14 @@
 namespace vectron::shard {
 namespace {
 
-// A verification requests the hash soon after writing its mark, but several may run concurrently.
+// Number of recent hashes kept for Shard::Verify. A consistency check requests its hash soon after
+// proposing its marker entry, but several checks may run concurrently.
 constexpr size_t kMarksMax = 16;
 
 }  // namespace
 
 StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, Mode mode,
-                                                       const InitialState& first,
+                                                       const InitialState& initial,
                                                        const ShardOptions& options,
                                                        const ShardEnvironment& environment,
                                                        ReadEpochs* epochs) {
@@ -28,8 +29,8 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   Store::Options store_options;
   store_options.create_if_missing = mode == Mode::kCreate;
   store_options.dir = path + "/store";
-  store_options.description = first.description;
-  store_options.applied = first.applied;
+  store_options.description = initial.description;
+  store_options.applied = initial.applied;
   store_options.write_buffer_bytes = options.write_buffer_bytes;
   OpenTimes times;
   times.begun = environment.clock->Now();
@@ -56,7 +57,8 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
 
 bool ShardState::DoIndexWork(size_t count_max) const {
   const bool made_progress = index->DoWork(count_max);
-  // Even a call that reports no progress may have freed deleted vectors or replaced codes.
+  // Even a call that reports no progress may have freed deleted vectors or replaced quantized
+  // codes.
   restart_reservation.SetIndexBytes(index->MemoryBytes());
   return made_progress;
 }

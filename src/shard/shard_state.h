@@ -54,7 +54,7 @@ struct ShardState {
     LogIndex applied;
   };
   static StatusOr<std::shared_ptr<ShardState>> Open(const std::string& path, Mode mode,
-                                                    const InitialState& first,
+                                                    const InitialState& initial,
                                                     const ShardOptions& options,
                                                     const ShardEnvironment& environment,
                                                     ReadEpochs* epochs);
@@ -90,6 +90,8 @@ struct ShardState {
   Status RecordIfCorrupt(Status status) const;
   // Returns CORRUPTION once corruption has been detected, and UNAVAILABLE unless serveable().
   Status CheckServeable() const;
+  // Makes `state` (applied index, hash, counts and fence) visible to other threads, and appends
+  // `new_marks` to `marks`.
   void Publish(const StoreState& state, std::span<const StateHash> new_marks = {});
   StateHash hash() const {
     MutexLock lock(hash_mutex);
@@ -125,7 +127,7 @@ struct ShardState {
 
   IdSetVersions id_sets;  // Refers to the version numbers in `payload_indexes`.
 
-  // The next key that IndexRebuilder copies, or nullopt if it has copied all. Guarded by
+  // The next key that IndexRebuilder copies, or nullopt if it has copied all keys. Guarded by
   // StateHolder::apply_mutex().
   std::optional<std::string> rebuild_cursor;
 
@@ -136,12 +138,14 @@ struct ShardState {
   std::atomic<uint64_t> store_visible_max{0};
   std::atomic<uint64_t> index_applied{0};
   std::atomic<uint64_t> point_count{0};
-  // Written in this order and read in the opposite one, so a fence is never behind its version.
+  // The two fields of the applied Fence (model/fence.h). They are written in this order and read in
+  // the opposite order, so a reader never pairs `fence_by_alias` with an older `fence_by_name`.
   std::atomic<uint64_t> fence_by_name{0};
   std::atomic<uint64_t> fence_by_alias{0};
   std::atomic<bool> replaced{false};
-  // Count the batches of vectors that compaction moves to other slots, which no log index reflects.
-  // A search overlapped a batch if `begun` at its end exceeds `ended` at its start.
+  // Number of batches of vectors that compaction has started and finished moving to other slots.
+  // These moves do not advance the log index. A search ran concurrently with a move if
+  // `relocations_begun` after the search exceeds `relocations_ended` before it.
   std::atomic<uint64_t> relocations_begun{0};
   std::atomic<uint64_t> relocations_ended{0};
   // True if an entry applied since Open carried the description.
@@ -151,7 +155,7 @@ struct ShardState {
   mutable Mutex hash_mutex;
   StateHash published_hash ABSL_GUARDED_BY(hash_mutex);
   Garbage published_garbage ABSL_GUARDED_BY(hash_mutex);
-  std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // Hashes at recent marks.
+  std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // See HashAt.
 
   // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and
   // modified under StateHolder::apply_mutex().
@@ -161,7 +165,7 @@ struct ShardState {
   }
   mutable Mutex payload_indexes_mutex;
   std::shared_ptr<PayloadIndexes> payload_indexes ABSL_GUARDED_BY(payload_indexes_mutex);
-  // True while missing columns are being built.
+  // True while missing payload index columns are being built.
   bool is_building_columns ABSL_GUARDED_BY(payload_indexes_mutex) = false;
   CondVar columns_built;
   // The last filter that PayloadIndexer::SyncPayloadIndexes completed for the current

@@ -22,8 +22,8 @@ using ::testing::HasSubstr;
 
 std::string Message(const Status& status) { return std::string(status.message()); }
 
-NamedVector Default(float x, float y = 0) { return {"", {x, y, 0, 0, 0, 0, 0, 0}}; }
-NamedVector Small(float x, float y, float z) { return {"small", {x, y, z}}; }
+NamedVector DefaultVector(float x, float y = 0) { return {"", {x, y, 0, 0, 0, 0, 0, 0}}; }
+NamedVector SmallVector(float x, float y, float z) { return {"small", {x, y, z}}; }
 
 class ShardTest : public ShardFixture {
  protected:
@@ -38,9 +38,9 @@ class ShardTest : public ShardFixture {
   StatusOr<std::vector<ScoredRecord>> Search(SearchQuery query, const Select& select = {}) {
     return shard_->Search(query, select);
   }
-  SearchQuery Near(float x, uint32_t k = 3) {
+  SearchQuery QueryNear(float x, uint32_t k = 3) {
     SearchQuery query;
-    query.vector = Default(x).values;
+    query.vector = DefaultVector(x).values;
     query.k = k;
     return query;
   }
@@ -53,7 +53,7 @@ class ShardTest : public ShardFixture {
 };
 
 TEST_F(ShardTest, PointRoundTripsBitExactAndIsSearchable) {
-  Point point{PointId(7), {Default(-0.0f, 1e-42f), Small(1, 2, 3)}, "{ \"a\" : 1.50 }"};
+  Point point{PointId(7), {DefaultVector(-0.0f, 1e-42f), SmallVector(1, 2, 3)}, "{ \"a\" : 1.50 }"};
   point.vectors[0].values[2] = std::numeric_limits<float>::denorm_min();
   EXPECT_EQ(*Upsert({point}), 1u);
   EXPECT_TRUE(shard_->Serveable());
@@ -63,31 +63,32 @@ TEST_F(ShardTest, PointRoundTripsBitExactAndIsSearchable) {
   ASSERT_EQ(record.vectors.size(), 2u);
   EXPECT_TRUE(std::signbit(record.vectors[0].values[0]));
   EXPECT_EQ(record.vectors, point.vectors);
-  EXPECT_EQ(Ids(*Search(Near(0))), std::vector<uint64_t>{7});
+  EXPECT_EQ(Ids(*Search(QueryNear(0))), std::vector<uint64_t>{7});
   ExpectEqualToModel();
 }
 
 TEST_F(ShardTest, SearchFindsPointsBeforeAndAfterIndexing) {
   std::vector<Point> points;
   for (int i = 0; i < 50; ++i) {
-    points.push_back({PointId(static_cast<uint64_t>(i)), {Default(static_cast<float>(i))}, ""});
+    points.push_back(
+        {PointId(static_cast<uint64_t>(i)), {DefaultVector(static_cast<float>(i))}, ""});
   }
   ASSERT_TRUE(Upsert(points).ok());
   EXPECT_EQ(shard_->Stats().unindexed_vector_count, 50u);
-  EXPECT_THAT(Ids(*Search(Near(20.1f))), ElementsAre(20, 21, 19));
+  EXPECT_THAT(Ids(*Search(QueryNear(20.1f))), ElementsAre(20, 21, 19));
   EXPECT_GT(shard_->IndexingBacklog(), 0);
   LinkAll();
   EXPECT_EQ(shard_->Stats().indexed_vector_count, 50u);
   EXPECT_EQ(shard_->IndexingBacklog(), 0);
-  EXPECT_THAT(Ids(*Search(Near(20.1f))), ElementsAre(20, 21, 19));
+  EXPECT_THAT(Ids(*Search(QueryNear(20.1f))), ElementsAre(20, 21, 19));
 }
 
 TEST_F(ShardTest, ScoresFollowMetricAndTiesBreakById) {
-  ASSERT_TRUE(Upsert({{PointId(5), {Default(3), Small(1, 0, 0)}, ""},
-                      {PointId(4), {Default(-3), Small(0, 2, 0)}, ""},
-                      {PointId(9), {Default(1), Small(3, 3, 0)}, ""}})
+  ASSERT_TRUE(Upsert({{PointId(5), {DefaultVector(3), SmallVector(1, 0, 0)}, ""},
+                      {PointId(4), {DefaultVector(-3), SmallVector(0, 2, 0)}, ""},
+                      {PointId(9), {DefaultVector(1), SmallVector(3, 3, 0)}, ""}})
                   .ok());
-  const auto l2 = *Search(Near(0));
+  const auto l2 = *Search(QueryNear(0));
   EXPECT_THAT(Ids(l2), ElementsAre(9, 4, 5));
   EXPECT_FLOAT_EQ(l2[0].score, 1);
   EXPECT_FLOAT_EQ(l2[1].score, 3);
@@ -103,7 +104,7 @@ TEST_F(ShardTest, ScoresFollowMetricAndTiesBreakById) {
 
   cosine.params.set_score_threshold(0.5f);
   EXPECT_THAT(Ids(*Search(cosine)), ElementsAre(5, 9));
-  SearchQuery near = Near(0);
+  SearchQuery near = QueryNear(0);
   near.params.set_score_threshold(2);
   EXPECT_THAT(Ids(*Search(near)), ElementsAre(9));
 }
@@ -113,14 +114,14 @@ TEST_F(ShardTest, TiesReturnLowestIdsForAnyLimit) {
   constexpr uint64_t kCount = 600;
   for (uint64_t id = kCount; id > 0; id -= 100) {
     std::vector<Point> points;
-    for (uint64_t i = 0; i < 100; ++i) points.push_back({PointId(id - i), {Default(5)}, ""});
+    for (uint64_t i = 0; i < 100; ++i) points.push_back({PointId(id - i), {DefaultVector(5)}, ""});
     ASSERT_TRUE(Upsert(points).ok());
     if (id == kCount / 2) LinkAll();
   }
-  ASSERT_TRUE(Upsert({{PointId(1000), {Default(4.5f)}, ""}}).ok());
+  ASSERT_TRUE(Upsert({{PointId(1000), {DefaultVector(4.5f)}, ""}}).ok());
   for (const bool exact : {false, true}) {
     for (const uint32_t k : {1u, 2u, 12u, 13u, 100u, 599u}) {
-      SearchQuery query = Near(4.5f, k + 1);
+      SearchQuery query = QueryNear(4.5f, k + 1);
       query.params.set_exact(exact);
       const auto results = Search(query);
       ASSERT_TRUE(results.ok()) << results.status();
@@ -137,11 +138,11 @@ TEST_F(ShardTest, TiesBreakByIdForStringIds) {
   for (int i = 0; i < 40; ++i) ids.emplace_back(fmt::format("p{:02}", (i * 17) % 40));
   ids.emplace_back(~uint64_t{0});
   ids.emplace_back(uint64_t{3});
-  for (const PointId& id : ids) points.push_back({id, {Default(5)}, ""});
+  for (const PointId& id : ids) points.push_back({id, {DefaultVector(5)}, ""});
   ASSERT_TRUE(Upsert(points).ok());
   std::sort(ids.begin(), ids.end());
   for (uint32_t k = 1; k <= ids.size(); ++k) {
-    const auto results = Search(Near(5, k));
+    const auto results = Search(QueryNear(5, k));
     ASSERT_TRUE(results.ok()) << results.status();
     ASSERT_EQ(results->size(), k);
     for (uint32_t i = 0; i < k; ++i) EXPECT_EQ((*results)[i].record.id, ids[i]);
@@ -155,7 +156,7 @@ TEST_F(ShardTest, SearchPaginatesAfterCursor) {
   for (int i = 0; i < 200; ++i) {
     // Groups of equal scores, with both integer and string ids.
     const PointId id = i % 3 == 0 ? PointId(fmt::format("p{:03}", i)) : PointId(uint64_t(i));
-    points.push_back({id, {Default(static_cast<float>(i / 40))}, ""});
+    points.push_back({id, {DefaultVector(static_cast<float>(i / 40))}, ""});
   }
   ASSERT_TRUE(Upsert(points).ok());
   LinkAll();
@@ -166,7 +167,7 @@ TEST_F(ShardTest, SearchPaginatesAfterCursor) {
   });
   for (const Point& point : points) expected.push_back(point.id);
 
-  SearchQuery query = Near(0, 7);
+  SearchQuery query = QueryNear(0, 7);
   std::vector<PointId> returned_ids;
   for (;;) {
     const auto page = *Search(query, {.payload = returned_ids.size() % 2 == 0});
@@ -186,58 +187,59 @@ TEST_F(ShardTest, SearchPaginatesAfterCursor) {
 }
 
 TEST_F(ShardTest, SelectControlsReturnedFields) {
-  ASSERT_TRUE(Upsert({{PointId(1), {Default(1), Small(1, 1, 1)}, "{\"k\":1}"}}).ok());
-  const auto without_payload = *Search(Near(1));
+  ASSERT_TRUE(Upsert({{PointId(1), {DefaultVector(1), SmallVector(1, 1, 1)}, "{\"k\":1}"}}).ok());
+  const auto without_payload = *Search(QueryNear(1));
   EXPECT_EQ(without_payload[0].record.payload, "");
   EXPECT_TRUE(without_payload[0].record.vectors.empty());
-  const auto payload = *Search(Near(1), {.payload = true});
+  const auto payload = *Search(QueryNear(1), {.payload = true});
   EXPECT_EQ(payload[0].record.payload, "{\"k\":1}");
   EXPECT_EQ(payload[0].record.version, 1u);
   EXPECT_TRUE(payload[0].record.vectors.empty());
-  const auto one = *Search(Near(1), {.vectors = true, .vector_names = {"small"}});
-  EXPECT_THAT(one[0].record.vectors, ElementsAre(Small(1, 1, 1)));
+  const auto one = *Search(QueryNear(1), {.vectors = true, .vector_names = {"small"}});
+  EXPECT_THAT(one[0].record.vectors, ElementsAre(SmallVector(1, 1, 1)));
   EXPECT_EQ(one[0].record.payload, "");
 }
 
 TEST_F(ShardTest, UpsertReplacesPointAndDropsOmittedVectors) {
-  ASSERT_TRUE(Upsert({{PointId(1), {Default(1), Small(1, 0, 0)}, "{\"a\":1}"}}).ok());
-  EXPECT_EQ(*Upsert({{PointId(1), {Default(100)}, ""}}), 1u);
+  ASSERT_TRUE(Upsert({{PointId(1), {DefaultVector(1), SmallVector(1, 0, 0)}, "{\"a\":1}"}}).ok());
+  EXPECT_EQ(*Upsert({{PointId(1), {DefaultVector(100)}, ""}}), 1u);
   const Record record = GetOne(PointId(1));
   EXPECT_EQ(record.version, 2u);
   EXPECT_EQ(record.payload, "");
-  EXPECT_THAT(record.vectors, ElementsAre(Default(100)));
+  EXPECT_THAT(record.vectors, ElementsAre(DefaultVector(100)));
   SearchQuery small;
   small.vector_name = "small";
   small.vector = {1, 0, 0};
   EXPECT_TRUE(Search(small)->empty());
-  EXPECT_FLOAT_EQ((*Search(Near(0)))[0].score, 100);
+  EXPECT_FLOAT_EQ((*Search(QueryNear(0)))[0].score, 100);
   EXPECT_EQ(shard_->Stats().point_count, 1u);
   ExpectEqualToModel();
 }
 
 TEST_F(ShardTest, LastDuplicateIdInBatchWins) {
-  EXPECT_EQ(*Upsert({{PointId(1), {Default(1), Small(1, 1, 1)}, "{\"v\":1}"},
-                     {PointId(2), {Default(2)}, ""},
-                     {PointId(1), {Default(5)}, "{\"v\":2}"}}),
+  EXPECT_EQ(*Upsert({{PointId(1), {DefaultVector(1), SmallVector(1, 1, 1)}, "{\"v\":1}"},
+                     {PointId(2), {DefaultVector(2)}, ""},
+                     {PointId(1), {DefaultVector(5)}, "{\"v\":2}"}}),
             2u);
   EXPECT_EQ(GetOne(PointId(1)).payload, "{\"v\":2}");
   ExpectEqualToModel();
 }
 
 TEST_F(ShardTest, DeletesIgnoreMissingIdsAndCountTheOthers) {
-  ASSERT_TRUE(Upsert({{PointId(1), {Default(1)}, ""}, {PointId(2), {Default(2)}, ""}}).ok());
+  ASSERT_TRUE(
+      Upsert({{PointId(1), {DefaultVector(1)}, ""}, {PointId(2), {DefaultVector(2)}, ""}}).ok());
   EXPECT_EQ(*Write(DeletePoints{{PointId(2), PointId(3), PointId(2)}}), 1u);
   EXPECT_EQ(*Write(DeletePoints{{PointId(3)}}), 0u);
-  EXPECT_THAT(Ids(*Search(Near(2))), ElementsAre(1));
+  EXPECT_THAT(Ids(*Search(QueryNear(2))), ElementsAre(1));
   EXPECT_TRUE(shard_->Get(std::vector<PointId>{PointId(2)}, kAll)->empty());
-  ASSERT_TRUE(Upsert({{PointId(2), {Default(7)}, ""}}).ok());
+  ASSERT_TRUE(Upsert({{PointId(2), {DefaultVector(7)}, ""}}).ok());
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, PayloadsAreMergedOverwrittenTrimmedAndCleared) {
-  ASSERT_TRUE(
-      Upsert({{PointId(1), {Default(1)}, "{\"a\":1,\"b\":2}"}, {PointId(2), {Default(2)}, ""}})
-          .ok());
+TEST_F(ShardTest, PayloadSetOverwriteDeleteKeysAndClear) {
+  ASSERT_TRUE(Upsert({{PointId(1), {DefaultVector(1)}, "{\"a\":1,\"b\":2}"},
+                      {PointId(2), {DefaultVector(2)}, ""}})
+                  .ok());
   const std::vector<PointId> both = {PointId(1), PointId(2), PointId(1)};
   EXPECT_EQ(*Write(SetPayload{both, "{\"b\":3.0,\"c\":{\"d\":null}}"}), 2u);
   ExpectEqualToModel();
@@ -253,14 +255,15 @@ TEST_F(ShardTest, PayloadsAreMergedOverwrittenTrimmedAndCleared) {
   EXPECT_EQ(*Write(ClearPayload{both}), 2u);
   EXPECT_EQ(GetOne(PointId(1)).payload, "");
   EXPECT_EQ(*Write(DeletePayloadKeys{both, {"b"}}), 2u);
-  EXPECT_THAT(GetOne(PointId(1)).vectors, ElementsAre(Default(1)));
+  EXPECT_THAT(GetOne(PointId(1)).vectors, ElementsAre(DefaultVector(1)));
   ExpectEqualToModel();
 }
 
-TEST_F(ShardTest, SettingAKeyToNullRemovesItAndOldEntriesKeepTheirMeaning) {
+TEST_F(ShardTest, SettingKeyToNullRemovesItExceptInOldEntryFormat) {
   const std::vector<PointId> ids = {PointId(1), PointId(2)};
-  ASSERT_TRUE(
-      Upsert({{ids[0], {Default(1)}, R"({"a":1,"b":null})"}, {ids[1], {Default(2)}, ""}}).ok());
+  ASSERT_TRUE(Upsert({{ids[0], {DefaultVector(1)}, R"({"a":1,"b":null})"},
+                      {ids[1], {DefaultVector(2)}, ""}})
+                  .ok());
   EXPECT_EQ(*Write(SetPayload{ids, R"({"a":null,"c":null})"}), 2u);
   EXPECT_EQ(GetOne(ids[0]).payload, R"({"b":null})");
   EXPECT_EQ(GetOne(ids[1]).payload, "{}");
@@ -279,7 +282,7 @@ TEST_F(ShardTest, SettingAKeyToNullRemovesItAndOldEntriesKeepTheirMeaning) {
 }
 
 TEST_F(ShardTest, PayloadWriteWithMissingIdFailsAtomically) {
-  ASSERT_TRUE(Upsert({{PointId(1), {Default(1)}, "{\"a\":1}"}}).ok());
+  ASSERT_TRUE(Upsert({{PointId(1), {DefaultVector(1)}, "{\"a\":1}"}}).ok());
   const std::vector<PointId> ids = {PointId(1), PointId("gone"), PointId(8)};
   const std::vector<WriteOp> ops = {SetPayload{ids, "{\"a\":2}"}, OverwritePayload{ids, "{}"},
                                     DeletePayloadKeys{ids, {"a"}}, ClearPayload{ids}};
@@ -295,7 +298,7 @@ TEST_F(ShardTest, PayloadWriteWithMissingIdFailsAtomically) {
 }
 
 TEST_F(ShardTest, PayloadGrowthBeyondLimitIsRejected) {
-  ASSERT_TRUE(Upsert({{PointId(1), {Default(1)}, ""}}).ok());
+  ASSERT_TRUE(Upsert({{PointId(1), {DefaultVector(1)}, ""}}).ok());
   const std::string half(600 << 10, 'x');
   ASSERT_TRUE(Write(SetPayload{{PointId(1)}, "{\"a\":\"" + half + "\"}"}).ok());
   log_.push_back({{}, EncodeCommand(SetPayload{{PointId(1)}, "{\"b\":\"" + half + "\"}"})});
@@ -310,7 +313,7 @@ TEST_F(ShardTest, PayloadLimitComesFromLogEntry) {
     return fmt::format(R"({{"{}":"{}"}})", key, std::string(bytes, 'x'));
   };
   const std::vector<PointId> ids = {PointId(1)};
-  ASSERT_TRUE(Upsert({{ids[0], {Default(1)}, text('a', 2 << 20)}}).ok());
+  ASSERT_TRUE(Upsert({{ids[0], {DefaultVector(1)}, text('a', 2 << 20)}}).ok());
   const auto apply = [&](const WriteOp& op, uint64_t bytes_max) {
     log_.push_back({{}, EncodeCommand(op, {.payload_bytes_max = bytes_max})});
     const auto applied = ApplyLog(last().value(), last().value());
@@ -332,14 +335,15 @@ TEST_F(ShardTest, PayloadLimitComesFromLogEntry) {
 TEST_F(ShardTest, EntriesAppliedTogetherSeeEachOther) {
   const auto outcomes = WriteInOneBatch({
       SetPayload{{PointId(1)}, "{\"early\":1}"},
-      UpsertPoints{{{PointId(1), {Default(1)}, "{\"a\":1}"}, {PointId(2), {Default(2)}, ""}}},
+      UpsertPoints{
+          {{PointId(1), {DefaultVector(1)}, "{\"a\":1}"}, {PointId(2), {DefaultVector(2)}, ""}}},
       SetPayload{{PointId(1)}, "{\"b\":2}"},
       DeletePoints{{PointId(2)}},
       ClearPayload{{PointId(2)}},
-      UpsertPoints{{{PointId(3), {Small(1, 1, 1)}, ""}}},
-      UpsertPoints{{{PointId(3), {Default(3)}, ""}}},
+      UpsertPoints{{{PointId(3), {SmallVector(1, 1, 1)}, ""}}},
+      UpsertPoints{{{PointId(3), {DefaultVector(3)}, ""}}},
       DeletePoints{{PointId(3), PointId(1)}},
-      UpsertPoints{{{PointId(3), {Default(4)}, ""}}},
+      UpsertPoints{{{PointId(3), {DefaultVector(4)}, ""}}},
   });
   ASSERT_EQ(outcomes.size(), 9u);
   EXPECT_EQ(ReasonOf(outcomes[0].status()), Reason::kPointNotFound);
@@ -350,7 +354,7 @@ TEST_F(ShardTest, EntriesAppliedTogetherSeeEachOther) {
 }
 
 TEST_F(ShardTest, RetryIsAppliedOnceAcrossRestart) {
-  const WriteOp op = UpsertPoints{{{PointId(1), {Default(1)}, ""}}};
+  const WriteOp op = UpsertPoints{{{PointId(1), {DefaultVector(1)}, ""}}};
   const WriteSession session{.session = 77, .sequence = 1};
   ASSERT_EQ(*Write(op, session), 1u);
   EXPECT_EQ(*Write(DeletePoints{{PointId(1)}}, {.session = 77, .sequence = 2}), 1u);
@@ -374,7 +378,7 @@ TEST_F(ShardTest, ScrollOrdersIntegerIdsBeforeStringIds) {
   std::vector<Point> points;
   for (const PointId& id : {PointId("b"), PointId(300), PointId(long_id), PointId(~uint64_t{0}),
                             PointId("a"), PointId(2), PointId("2"), PointId(uint64_t{1} << 63)}) {
-    points.push_back({id, {Default(1)}, ""});
+    points.push_back({id, {DefaultVector(1)}, ""});
   }
   ASSERT_TRUE(Upsert(points).ok());
   ExpectEqualToModel();
@@ -391,7 +395,7 @@ TEST_F(ShardTest, ScrollOrdersIntegerIdsBeforeStringIds) {
 
 TEST_F(ShardTest, LargePayloadSurvivesRestart) {
   const std::string payload = "{\"text\":\"" + std::string(900'000, 'q') + "\"}";
-  ASSERT_TRUE(Upsert({{PointId(1), {Default(1)}, payload}}).ok());
+  ASSERT_TRUE(Upsert({{PointId(1), {DefaultVector(1)}, payload}}).ok());
   MakeDurable();
   Kill();
   Start();
@@ -402,7 +406,7 @@ TEST_F(ShardTest, PointsWithoutVectorsAreKeptAndCounted) {
   EXPECT_EQ(*Upsert({{PointId(1), {}, "{\"a\":1}"}, {PointId("s"), {}, ""}}), 2u);
   ExpectEqualToModel();
   EXPECT_EQ(*Write(SetPayload{{PointId(1)}, "{\"b\":1}"}), 1u);
-  EXPECT_EQ(*Upsert({{PointId(1), {Default(1)}, ""}}), 1u);
+  EXPECT_EQ(*Upsert({{PointId(1), {DefaultVector(1)}, ""}}), 1u);
   EXPECT_EQ(*Upsert({{PointId("s"), {}, "{}"}}), 1u);
   ExpectEqualToModel();
   EXPECT_EQ(*Write(DeletePoints{{PointId("s"), PointId(1)}}), 2u);
@@ -412,8 +416,8 @@ TEST_F(ShardTest, PointsWithoutVectorsAreKeptAndCounted) {
 TEST_F(ShardTest, InvalidVectorInLogEntryIsApplicationError) {
   const auto write_invalid = [&](std::vector<NamedVector> vectors) {
     log_.push_back({{},
-                    EncodeCommand(UpsertPoints{
-                        {{PointId(1), {Default(1)}, ""}, {PointId(2), std::move(vectors), ""}}})});
+                    EncodeCommand(UpsertPoints{{{PointId(1), {DefaultVector(1)}, ""},
+                                                {PointId(2), std::move(vectors), ""}}})});
     const auto applied = ApplyLog(log_.size(), log_.size());
     EXPECT_TRUE(applied.ok()) << applied.status();
     const Status status = applied->front().status();
@@ -423,14 +427,15 @@ TEST_F(ShardTest, InvalidVectorInLogEntryIsApplicationError) {
   };
   EXPECT_THAT(write_invalid({{"", {1, 2}}}), HasSubstr("has 2 dimensions, not 8"));
   EXPECT_THAT(write_invalid({{"other", {1, 2}}}), HasSubstr("there is no vector \"other\""));
-  EXPECT_THAT(write_invalid({Small(1, NAN, 0)}), HasSubstr("not finite"));
-  EXPECT_THAT(write_invalid({Small(1, 0, 0), Small(1, 0, 0)}), HasSubstr("given twice"));
+  EXPECT_THAT(write_invalid({SmallVector(1, NAN, 0)}), HasSubstr("not finite"));
+  EXPECT_THAT(write_invalid({SmallVector(1, 0, 0), SmallVector(1, 0, 0)}),
+              HasSubstr("given twice"));
   EXPECT_EQ(shard_->Stats().point_count, 0u);
   ExpectEqualToModel();
 }
 
 TEST_F(ShardTest, InvalidSearchIsRejectedWithReason) {
-  SearchQuery query = Near(1);
+  SearchQuery query = QueryNear(1);
   query.vector.pop_back();
   EXPECT_EQ(ReasonOf(Search(query).status()), Reason::kInvalidArgument);
   query.vector_name = "none";
@@ -438,8 +443,8 @@ TEST_F(ShardTest, InvalidSearchIsRejectedWithReason) {
 }
 
 TEST_F(ShardTest, MalformedLogEntryFailsApplyWithoutChanges) {
-  ASSERT_TRUE(Upsert({{PointId(1), {Default(1)}, ""}}).ok());
-  log_.push_back({{}, EncodeCommand(UpsertPoints{{{PointId(2), {Default(1)}, ""}}})});
+  ASSERT_TRUE(Upsert({{PointId(1), {DefaultVector(1)}, ""}}).ok());
+  log_.push_back({{}, EncodeCommand(UpsertPoints{{{PointId(2), {DefaultVector(1)}, ""}}})});
   log_.push_back({{}, "\xff\xff not a command"});
   const auto applied = ApplyLog(2, 3);
   EXPECT_EQ(ReasonOf(applied.status()), Reason::kCorruption) << applied.status();
@@ -454,15 +459,15 @@ TEST_F(ShardTest, SearchByExamplesSupportsPagingAndFilter) {
   std::vector<Point> points;
   for (uint64_t id = 0; id < 20; ++id) {
     points.push_back({PointId(id),
-                      {Default(static_cast<float>(id))},
+                      {DefaultVector(static_cast<float>(id))},
                       R"({"odd":)" + std::to_string(id % 2) + "}"});
   }
   ASSERT_TRUE(Upsert(points).ok());
   SearchQuery query{.k = 3,
                     .filter = JsonFilter(R"({"must":[{"key":"odd","match":{"value":1}}]})")};
   query.examples = {.kind = ExampleScoring::Kind::kSumScores, .positives = {}, .negatives = {}};
-  query.examples->positives.push_back({Default(12).values});
-  query.examples->negatives.push_back({Default(2).values});
+  query.examples->positives.push_back({DefaultVector(12).values});
+  query.examples->negatives.push_back({DefaultVector(2).values});
   query.params.set_explain(true);
   SearchExplanation explanation;
   // (x - 2)^2 - (x - 12)^2 = 20 x - 140.
@@ -494,7 +499,7 @@ TEST_F(ShardTest, EmptyEntriesAdvanceAppliedIndex) {
   MakeDurable();
   log_.resize(5);
   ASSERT_TRUE(ApplyLog(4, 5).ok());
-  MakeDurable();  // only relabels the unchanged checkpoint
+  MakeDurable();  // only updates the log index of the unchanged checkpoint
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(5));
   Kill();
   Start();

@@ -16,9 +16,10 @@
 namespace vectron::shard {
 namespace {
 
-// Leaves room for any number of later log entries.
+// Highest log index accepted in an imported snapshot, low enough that later entries cannot
+// overflow.
 constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
-// The highest limits that a server can be configured with.
+// Imported payloads are checked against the highest limits that a server can be configured with.
 constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
 
 bool MatchesCollection(const Description& stored, const Description& expected) {
@@ -99,7 +100,7 @@ Status SnapshotStore::ForEachPoint(const std::function<Status(Point)>& visit) co
   return ForEachRecord([&](PointId id, std::string_view key, const RecordView& record) -> Status {
     VECTRON_ASSIGN_OR_RETURN(std::vector<NamedVector> vectors,
                              store_->ReadVectors(key, record.header, {}, nullptr));
-    // The collection that receives the point would reject a vector that it does not list.
+    // Drop orphaned vectors: the target collection would reject vectors that are not in its config.
     std::erase_if(vectors, [&](const NamedVector& vector) {
       return IsOrphaned(*FindVectorByName(store_->description()->vectors, vector.name));
     });

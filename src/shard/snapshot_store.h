@@ -33,7 +33,7 @@ class SnapshotStore {
   // and id set generations refer to it.
   Status PrepareForImport();
 
-  // These stop at the first error that `visit` returns.
+  // The ForEach methods stop at the first error that a callback returns.
   Status ForEachPoint(const std::function<Status(Point)>& visit) const;
   // Calls `visit_set` for each id set, followed by `visit_id` for each of its ids.
   Status ForEachIdSet(const std::function<Status(const std::string& name)>& visit_set,

@@ -25,7 +25,7 @@ Status WriteCurrent(const std::string& dir, uint64_t number) {
 
 bool Exists(const std::string& path) {
   std::error_code error;
-  // Treat an error as existence. Opening the path will then report a better error.
+  // On error, assume that the path exists. Opening the path will then report a better error.
   return std::filesystem::exists(path, error) || error;
 }
 
@@ -93,7 +93,7 @@ Status StateDirectory::SwitchToNext() {
   return OkStatus();
 }
 
-Status StateDirectory::RemoveOthers() const {
+Status StateDirectory::RemoveStaleStates() const {
   VECTRON_ASSIGN_OR_RETURN(const auto names, storage::ListDirectory(dir_));
   for (const std::string& name : names) {
     const std::string path = dir_ + "/" + name;

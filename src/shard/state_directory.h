@@ -24,7 +24,7 @@ class StateDirectory {
   Status SwitchToNext();
   // Removes directories left by interrupted restores. Call only while the current state is open:
   // its lock guarantees that no other process is using the shard.
-  Status RemoveOthers() const;
+  Status RemoveStaleStates() const;
 
  private:
   static StatusOr<StateDirectory> OpenWithoutCurrent(const std::string& dir,

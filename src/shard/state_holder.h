@@ -16,7 +16,7 @@ struct ShardState;
 // keeps the state alive even if it is replaced. A writer also holds apply_mutex().
 //
 // Invariants: after Set there is always a state, and Current() and Shared() refer to the same one.
-// A replaced state is not freed while a guard under which it was current exists.
+// A replaced state is freed only after all guards acquired before the replacement are released.
 //
 // Thread-safe. Lock order: Checkpointer's mutex, then apply_mutex(), then this class's internal
 // mutex or those of ShardState. Do not wait for apply_mutex() under an epoch guard, because Swap
@@ -35,7 +35,7 @@ class StateHolder {
   std::shared_ptr<ShardState> Swap(std::shared_ptr<ShardState> next)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
 
-  // Installs a state with the same data and another description, and stores that description. The
+  // Installs a state with the same data and a new description, and stores that description. The
   // indexes of unchanged vectors carry over. Operations that still hold the previous state fail
   // with UNAVAILABLE. Changes nothing on failure. The index must be at the store's applied index.
   Status ChangeDescription(DescriptionPtr description, const ShardOptions& options,

@@ -105,7 +105,7 @@ Status Store::ReadOrWriteMeta(const Options& options) {
     return Corruption("the shard's format is missing");
   }
   description_ = options.description;
-  bool is_current = false;
+  bool is_current_format = false;
   if (format.has_value()) {
     VECTRON_ASSIGN_OR_RETURN(const auto number, DecodeNumbers<1>(*format, options.dir));
     if (number[0] < kFirstStoreFormat || number[0] > kStoreFormat) {
@@ -116,10 +116,10 @@ Status Store::ReadOrWriteMeta(const Options& options) {
     }
     if (!state.has_value()) return Corruption("the shard's state is missing");
     VECTRON_ASSIGN_OR_RETURN(description_, ReadDescription(number[0], options));
-    is_current = number[0] == kStoreFormat;
+    is_current_format = number[0] == kStoreFormat;
   }
   if (description_ != nullptr) schema_ = Schema(description_->vectors, description_->slots);
-  if (is_current) return OkStatus();
+  if (is_current_format) return OkStatus();
 
   storage::WriteBatch batch(*database_);
   batch.Put(kMeta, kFormatKey, EncodeNumbers({{kStoreFormat}}));
@@ -127,9 +127,9 @@ Status Store::ReadOrWriteMeta(const Options& options) {
     batch.Put(kMeta, kDescriptionKey, EncodeDescription(*description_));
   }
   if (!state.has_value()) {
-    StoreState first;
-    first.hash.index = options.applied;
-    PutState(first, &batch);
+    StoreState initial;
+    initial.hash.index = options.applied;
+    PutState(initial, &batch);
   }
   VECTRON_RETURN_IF_ERROR(database_->Write(batch));
   // Persist the description now, because later keys depend on its vector numbers.
@@ -224,7 +224,8 @@ void Store::DeleteSessions(storage::WriteBatch* batch) {
 
 LogIndex Store::DurableApplied() const {
   MutexLock lock(durable_mutex_);
-  // Get the count before reading, so that a concurrent flush makes the next call read again.
+  // Get the flush count before reading the state, so that a concurrent flush makes the next call
+  // read again.
   const uint64_t flush_count = database_->flush_count();
   if (flush_count == durable_flush_count_) return durable_applied_;
   const auto value = database_->Get(kMeta, kStateKey, {.durable_only = true});

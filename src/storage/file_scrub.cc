@@ -61,8 +61,8 @@ StatusOr<FileScrub::StepResult> FileScrub::Step(uint64_t bytes_max) {
     AdvanceToNextFile();
     VECTRON_RETURN_IF_ERROR(finished);
   }
-  step_result.is_last = next_ == files_.size();
-  if (step_result.is_last) buffer_.reset();
+  step_result.is_pass_complete = next_ == files_.size();
+  if (step_result.is_pass_complete) buffer_.reset();
   return step_result;
 }
 
@@ -129,7 +129,7 @@ Status VerifyFiles(const Database& database) {
   VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<FileScrub> scrub, FileScrub::Begin(database));
   while (true) {
     VECTRON_ASSIGN_OR_RETURN(const FileScrub::StepResult step_result, scrub->Step(~uint64_t{0}));
-    if (step_result.is_last) return OkStatus();
+    if (step_result.is_pass_complete) return OkStatus();
   }
 }
 

@@ -29,7 +29,7 @@ class FileScrub {
 
   struct StepResult {
     uint64_t read_bytes = 0;
-    bool is_last = false;
+    bool is_pass_complete = false;
   };
   // Verifies about `bytes_max` more bytes. A CORRUPTION error identifies the file and the location
   // in it. After any other error, such as a temporarily unreadable file, the next call continues

@@ -95,12 +95,12 @@ TEST_F(FileScrubTest, ReadsIntactFilesOnceInBoundedSteps) {
   EXPECT_EQ((*scrub)->total_bytes(), total);
   uint64_t read_bytes = 0;
   int step_count = 0;
-  for (bool is_last = false; !is_last; ++step_count) {
+  for (bool is_pass_complete = false; !is_pass_complete; ++step_count) {
     const auto step_result = (*scrub)->Step(1);
     ASSERT_TRUE(step_result.ok()) << step_result.status();
     EXPECT_LE(step_result->read_bytes, 1u << 20);
     read_bytes += step_result->read_bytes;
-    is_last = step_result->is_last;
+    is_pass_complete = step_result->is_pass_complete;
   }
   EXPECT_EQ(read_bytes, total);
   EXPECT_GE(step_count, 4);  // At least one step per file.
@@ -195,7 +195,7 @@ TEST_F(FileScrubTest, SkipsFilesDeletedDuringScrub) {
   while (true) {
     const auto step_result = (*scrub)->Step(1 << 20);
     ASSERT_TRUE(step_result.ok()) << step_result.status();
-    if (step_result->is_last) break;
+    if (step_result->is_pass_complete) break;
   }
   EXPECT_TRUE(VerifyFiles(*database_).ok());
 }
@@ -206,10 +206,10 @@ TEST_F(FileScrubTest, MissingLiveFileIsCorruption) {
   const std::string blob = BlobFile().path;
   fs::remove(blob);
   Status status;
-  for (bool is_last = false; !is_last && status.ok();) {
+  for (bool is_pass_complete = false; !is_pass_complete && status.ok();) {
     const auto step_result = (*scrub)->Step(1 << 20);
     status = step_result.status();
-    is_last = step_result.ok() && step_result->is_last;
+    is_pass_complete = step_result.ok() && step_result->is_pass_complete;
   }
   EXPECT_EQ(ReasonOf(status), Reason::kCorruption) << status;
   EXPECT_THAT(std::string(status.message()), HasSubstr(blob + " is missing"));

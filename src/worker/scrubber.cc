@@ -76,7 +76,7 @@ void Scrubber::Read(const HostedShardPtr& hosted, uint64_t bytes_max) {
     return;
   }
   stats_.read_bytes += progress->read_bytes;
-  if (!progress->is_last) return;
+  if (!progress->is_pass_complete) return;
   ++stats_.pass_count;
   const auto found = schedules_.find(hosted->info.id);
   if (found == schedules_.end()) return;

@@ -273,7 +273,7 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   options.dir = directories_.PathOf(key);
   options.description = {desired.collection->vectors, desired.info.range,
                          desired.info.epoch.version};
-  options.joins = !is_initial_member;
+  options.is_joining = !is_initial_member;
   options.unindexed_scan_max = options_.unindexed_scan_max;
   // The log is created last, and a tombstoned replica is never opened (see the class comment), so
   // if the log exists, the shard's files must exist too.

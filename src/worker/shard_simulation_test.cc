@@ -114,14 +114,14 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
     options->host.maintenance = std::chrono::milliseconds(500);
   }
 
-  std::shared_ptr<SimMachine> MakeMachine(bool joins) override {
+  std::shared_ptr<SimMachine> MakeMachine(bool is_joining) override {
     auto disk = std::make_shared<ReplicaDisk>();
     storage::SharedResources::Options resources;
     resources.env = disk->disk.env();
     disk->resources = std::make_shared<storage::SharedResources>(resources);
     ShardOptions options = options_;
     options.dir = dir_.Join(std::to_string(++replica_count_));
-    options.joins = joins;
+    options.is_joining = is_joining;
     ShardEnvironment environment = Environment();
     environment.clock = &clock_;
     return std::make_shared<ShardReplica>(options, environment, std::move(disk));
