@@ -192,7 +192,7 @@ class Shard : public consensus::StateMachine {
   }
   struct ScrubProgress {
     uint64_t read_bytes = 0;
-    bool is_pass_complete = false;  // The pass is complete. The next call starts a new one.
+    bool is_pass_complete = false;  // If true, the next call starts a new pass.
   };
   // Verifies the checksums of roughly the next `bytes_max` bytes of the store's files. CORRUPTION
   // is recorded in CorruptionStatus(). After other errors, such as a temporarily unreadable file,

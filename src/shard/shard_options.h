@@ -24,7 +24,7 @@ struct ShardOptions {
   bool must_exist = false;
   // Description for the shard's initial replicas. Ignored if the store already has one.
   Description description;
-  // Set for a replica that is_joining an existing group. It starts uninitialized and reads its
+  // Set for a replica that joins an existing group. It starts uninitialized and reads its
   // description from the log or a snapshot. `description` is then the fallback for old log entries
   // that have none.
   bool is_joining = false;

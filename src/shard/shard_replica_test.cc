@@ -18,7 +18,7 @@ class ShardReplicaTest : public ShardFixture {
   std::shared_ptr<Shard> OpenJoining() {
     ShardOptions options = options_;
     options.dir = dir_.Join("joining");
-    options.joins = true;
+    options.is_joining = true;
     options.description.version = 9;
     options.description.vectors.resize(1);
     auto shard = Shard::Open(options, Environment());
