@@ -177,7 +177,8 @@ class GrpcService final : public ClientService {
     if (!status.ok()) return FinishWithError(call, status);
     StatusOr<std::vector<SearchQuery>> queries = ToQueries(call->request().queries());
     if (!queries.ok()) return FinishWithError(call, queries.status());
-    // Sparse queries, which may need IDF weighting, and queries with `explain` use Gateway::Query.
+    // Sparse queries, which may need IDF weighting, and queries with `explain` must go through
+    // Gateway::Query instead of Gateway::Search.
     const auto is_plain = [](const SearchQuery& query) {
       return query.indices.empty() && !query.params.explain();
     };
@@ -234,8 +235,8 @@ class GrpcService final : public ClientService {
         std::move(lookup_select), std::move(options),
         [call, projection, lookup](StatusOr<gateway::GroupsWithLookup> result) {
           Status projected = result.status();
-          if (projected.ok()) projected = Project(*projection, &result->report);
-          if (projected.ok()) projected = Project(*lookup, &result->looked_up);
+          if (projected.ok()) projected = ApplyProjection(*projection, &result->report);
+          if (projected.ok()) projected = ApplyProjection(*lookup, &result->looked_up);
           if (!projected.ok()) return FinishWithError(call, projected);
           FillGroups(std::move(result->report), result->looked_up, call->response());
           call->Finish(grpc::Status::OK);
@@ -370,10 +371,10 @@ class GrpcService final : public ClientService {
   void ChangeCollection(ChangeCollectionCall* call) {
     const Deadline deadline = call->DeadlineFromNow(*options_.clock);
     const std::string& name = call->request().name();
-    const auto alter = [call](cluster::CollectionSettings* settings) {
+    const auto apply_change = [call](cluster::CollectionSettings* settings) {
       return ApplyCollectionChange(call->request(), settings);
     };
-    const auto find = [call, deadline, name](StatusOr<uint64_t> version) {
+    const auto read_back = [call, deadline, name](StatusOr<uint64_t> version) {
       if (!version.ok()) return FinishWithError(call, version.status());
       SessionOf(call)->FindCollection(
           name, {.deadline = deadline}, [call](const StatusOr<cluster::CollectionInfo>& info) {
@@ -386,7 +387,7 @@ class GrpcService final : public ClientService {
             call->Finish(grpc::Status::OK);
           });
     };
-    gateway::ChangeSettings(SessionOf(call), name, alter, deadline, find);
+    gateway::ChangeSettings(SessionOf(call), name, apply_change, deadline, read_back);
   }
 
   void DropCollection(DropCollectionCall* call) {
@@ -508,7 +509,7 @@ class GrpcService final : public ClientService {
   }
 
   template <typename Report>
-  static Status Project(const PayloadProjection& projection, Report* report) {
+  static Status ApplyProjection(const PayloadProjection& projection, Report* report) {
     return RunWithBudget(report->memory == nullptr ? nullptr : report->memory->budget(),
                          [&] { return projection.Apply(report); });
   }
@@ -520,7 +521,7 @@ class GrpcService final : public ClientService {
                                          OnSuccess on_success) {
     return [call, projection, on_success = std::move(on_success)](StatusOr<Report> report) mutable {
       if (!report.ok()) return FinishWithError(call, report.status());
-      const Status status = Project(projection, &*report);
+      const Status status = ApplyProjection(projection, &*report);
       if (!status.ok()) return FinishWithError(call, status);
       on_success(*std::move(report));
     };

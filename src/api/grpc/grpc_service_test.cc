@@ -86,7 +86,7 @@ class GrpcServiceTest : public ::testing::Test {
     return point;
   }
 
-  static v1::StoreVectorRequest Store(uint64_t first, uint64_t count) {
+  static v1::StoreVectorRequest MakeStoreRequest(uint64_t first, uint64_t count) {
     v1::StoreVectorRequest request;
     request.set_collection("c");
     for (uint64_t id = first; id < first + count; ++id) {
@@ -124,7 +124,7 @@ class GrpcServiceTest : public ::testing::Test {
 
 TEST_F(GrpcServiceTest, StoresSearchesGetsAndDeletes) {
   Create(2);
-  v1::StoreVectorRequest store = Store(0, 20);
+  v1::StoreVectorRequest store = MakeStoreRequest(0, 20);
   store.mutable_points(5)->set_payload(R"({ "a" : 1.50, "b":["x"] })");
   v1::Point* named_point = store.add_points();
   named_point->mutable_id()->set_text("hello");
@@ -212,7 +212,7 @@ TEST_F(GrpcServiceTest, SparseVectorsRoundTrip) {
 TEST_F(GrpcServiceTest, ScrollsPageByPage) {
   Create(3);
   v1::WriteResponse stored;
-  ASSERT_TRUE(Call(&v1::Vectron::Stub::StoreVector, Store(0, 25), &stored).ok());
+  ASSERT_TRUE(Call(&v1::Vectron::Stub::StoreVector, MakeStoreRequest(0, 25), &stored).ok());
   v1::ScrollRequest request;
   request.set_collection("c");
   request.set_limit(10);
@@ -232,15 +232,15 @@ TEST_F(GrpcServiceTest, ScrollsPageByPage) {
 
 TEST_F(GrpcServiceTest, UuidNotationsIdentifySamePoint) {
   const std::string canonical = "aaaaaaaa-0000-4000-8000-00000000000f";
-  const std::vector<std::string> forms = {"AAAAAAAA-0000-4000-8000-00000000000F",
-                                          "aaaaaaaa000040008000-00000000000f",  // Not a UUID.
-                                          "{aaaaaaaa-0000-4000-8000-00000000000f}",
-                                          "AAAAAAAA00004000800000000000000f", canonical};
+  const std::vector<std::string> notations = {"AAAAAAAA-0000-4000-8000-00000000000F",
+                                              "aaaaaaaa000040008000-00000000000f",  // Not a UUID.
+                                              "{aaaaaaaa-0000-4000-8000-00000000000f}",
+                                              "AAAAAAAA00004000800000000000000f", canonical};
   Create(2);
   v1::StoreVectorRequest store;
   store.set_collection("c");
-  for (const std::string& form : forms) {
-    AddPoint(0, {1, 1}, store.mutable_points())->mutable_id()->set_text(form);
+  for (const std::string& notation : notations) {
+    AddPoint(0, {1, 1}, store.mutable_points())->mutable_id()->set_text(notation);
   }
   v1::WriteResponse stored;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::StoreVector, store, &stored).ok());
@@ -251,18 +251,19 @@ TEST_F(GrpcServiceTest, UuidNotationsIdentifySamePoint) {
   v1::ScrollResponse page;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::Scroll, scroll, &page).ok());
   EXPECT_EQ(page.points(0).id().text(), canonical);
-  EXPECT_EQ(page.next().text(), forms[1]);
+  EXPECT_EQ(page.next().text(), notations[1]);
   *scroll.mutable_from() = page.next();
   ASSERT_TRUE(Call(&v1::Vectron::Stub::Scroll, scroll, &page).ok());
   EXPECT_FALSE(page.has_next());
-  // The cursor is not normalized, so all lower-case ids sort after this one.
+  // A UUID in the cursor is not normalized, so this upper-case cursor sorts before all lower-case
+  // ids.
   scroll.mutable_from()->set_text("BBBBBBBB-0000-4000-8000-000000000000");
   ASSERT_TRUE(Call(&v1::Vectron::Stub::Scroll, scroll, &page).ok());
   EXPECT_EQ(page.points(0).id().text(), canonical);
 
   v1::DeleteVectorsRequest remove;
   remove.set_collection("c");
-  remove.add_ids()->set_text(forms[0]);
+  remove.add_ids()->set_text(notations[0]);
   ASSERT_TRUE(Call(&v1::Vectron::Stub::DeleteVectors, remove, &stored).ok());
   EXPECT_EQ(stored.changed_count(), 1u);
 }
@@ -321,7 +322,7 @@ TEST_F(GrpcServiceTest, PayloadIndexOptionsRoundTrip) {
                                                       create);
   };
   EXPECT_THAT(std::string(error_of().message()), StartsWith("the payload index type is"));
-  // Would be 1 if truncated to a byte.
+  // 257 would become the valid type 1 if it were truncated to a byte.
   create.mutable_index()->set_type(static_cast<v1::PayloadType>(257));
   EXPECT_EQ(ReasonOf(error_of()), Reason::kInvalidArgument);
   create.mutable_index()->set_type(v1::PAYLOAD_TYPE_TEXT);
@@ -350,16 +351,16 @@ TEST_F(GrpcServiceTest, PayloadIndexOptionsRoundTrip) {
 
 TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
   Create(1);
-  v1::StoreVectorRequest request = Store(0, 3);
+  v1::StoreVectorRequest request = MakeStoreRequest(0, 3);
   request.mutable_points(2)->add_vector(1);
   EXPECT_EQ(StoreStatus(request).message(), "point 2 (id 2): vector: dimension 3, expected 2");
-  request = Store(0, 3);
+  request = MakeStoreRequest(0, 3);
   request.mutable_points(1)->set_vector(0, kNaN);
   EXPECT_EQ(StoreStatus(request).message(), "point 1 (id 1): vector: component 0 is NaN");
   request.mutable_points(1)->set_vector(0, std::numeric_limits<float>::infinity());
   EXPECT_EQ(StoreStatus(request).message(), "point 1 (id 1): vector: component 0 is infinite");
-  EXPECT_EQ(StoreStatus(Store(0, 0)).message(), "the request has no points");
-  request = Store(0, 3);
+  EXPECT_EQ(StoreStatus(MakeStoreRequest(0, 0)).message(), "the request has no points");
+  request = MakeStoreRequest(0, 3);
   request.mutable_points(1)->clear_id();
   EXPECT_EQ(StoreStatus(request).message(),
             "point 1: the id is missing: set either number or text");
@@ -367,7 +368,7 @@ TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
   EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kLimitExceeded);
   request.mutable_points(1)->mutable_id()->set_text("");
   EXPECT_EQ(StoreStatus(request).message(), "point 1: a point id must not be empty");
-  request = Store(0, 3);
+  request = MakeStoreRequest(0, 3);
   request.mutable_points(0)->set_payload("[1]");
   EXPECT_THAT(std::string(StoreStatus(request).message()), StartsWith("point 0 (id 0): payload"));
   request.mutable_points(0)->set_payload(R"({"a":)" + std::string(100, '[') +
@@ -375,10 +376,10 @@ TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
   EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kLimitExceeded);
   request.mutable_points(0)->set_payload(R"({"a":")" + std::string(1 << 20, 'x') + R"("})");
   EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kLimitExceeded);
-  request = Store(0, 3);
+  request = MakeStoreRequest(0, 3);
   request.mutable_points(0)->add_vectors()->set_name("other");
   EXPECT_THAT(std::string(StoreStatus(request).message()), HasSubstr("has no vector 'other'"));
-  request = Store(0, 3);
+  request = MakeStoreRequest(0, 3);
   request.set_collection("nowhere");
   EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kCollectionNotFound);
   for (const std::string& name : {std::string("../x"), std::string(), std::string(256, 'x')}) {
@@ -390,7 +391,7 @@ TEST_F(GrpcServiceTest, RejectsInvalidPoints) {
 
 TEST_F(GrpcServiceTest, ZeroVectorForCosineNeedsClusterVersion2) {
   Create(1, v1::METRIC_COSINE);
-  v1::StoreVectorRequest request = Store(0, 1);
+  v1::StoreVectorRequest request = MakeStoreRequest(0, 1);
   request.mutable_points(0)->set_vector(1, 0);
   EXPECT_EQ(ReasonOf(StoreStatus(request)), Reason::kUnsupported);
   EXPECT_TRUE(cluster_.Writes().empty());
@@ -398,7 +399,7 @@ TEST_F(GrpcServiceTest, ZeroVectorForCosineNeedsClusterVersion2) {
 
 TEST_F(GrpcServiceTest, LastDuplicateIdWins) {
   Create(2);
-  v1::StoreVectorRequest request = Store(0, 3);
+  v1::StoreVectorRequest request = MakeStoreRequest(0, 3);
   AddPoint(1, {77, 7}, request.mutable_points());
   v1::WriteResponse stored;
   ASSERT_TRUE(Call(&v1::Vectron::Stub::StoreVector, request, &stored).ok());
@@ -440,7 +441,7 @@ TEST_F(GrpcServiceTest, RejectsInvalidCollections) {
   v1::CreateCollectionRequest request;
   v1::CollectionConfig* config = request.mutable_config();
   config->set_name("c");
-  // The fake cluster has version 1.
+  // The fake cluster has cluster version 1, which does not support collections without vectors.
   EXPECT_THAT(std::string(error_of(request).message()), HasSubstr("a collection without vectors"));
   config->add_vectors()->set_dimension(2);
   EXPECT_THAT(std::string(error_of(request).message()), StartsWith("vector '': metric is missing"));
@@ -472,10 +473,10 @@ TEST_F(GrpcServiceTest, ErrorsCarryErrorInfo) {
 
 TEST_F(GrpcServiceTest, ConnectionSurvivesOversizedMessage) {
   Create(1);
-  v1::StoreVectorRequest request = Store(0, 1);
+  v1::StoreVectorRequest request = MakeStoreRequest(0, 1);
   request.mutable_points(0)->set_payload(std::string(5 << 20, 'x'));
   EXPECT_EQ(StoreStatus(request).code(), absl::StatusCode::kResourceExhausted);
-  EXPECT_TRUE(StoreStatus(Store(0, 1)).ok());
+  EXPECT_TRUE(StoreStatus(MakeStoreRequest(0, 1)).ok());
 }
 
 TEST_F(GrpcServiceTest, RejectsUnparsableMessage) {
@@ -505,7 +506,7 @@ TEST_F(GrpcServiceTest, ReportsMixedOutcomesPerPoint) {
   Create(2);
   const cluster::CollectionInfo info = cluster_.Info("c");
   cluster_.Inject(info.shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
-  const v1::StoreVectorRequest request = Store(0, 40);
+  const v1::StoreVectorRequest request = MakeStoreRequest(0, 40);
   v1::WriteResponse response;
   const grpc::Status status = Call(&v1::Vectron::Stub::StoreVector, request, &response);
   EXPECT_EQ(ReasonOf(net::FromGrpcStatus(status)), Reason::kDiskFull);
@@ -526,7 +527,8 @@ TEST_F(GrpcServiceTest, LargestMixedOutcomeFitsInTrailers) {
   Create(2);
   cluster_.Inject(cluster_.Info("c").shards[1].id, {MakeError(Reason::kDiskFull, "disk full")});
   v1::WriteResponse response;
-  const grpc::Status status = Call(&v1::Vectron::Stub::StoreVector, Store(0, 10'000), &response);
+  const grpc::Status status =
+      Call(&v1::Vectron::Stub::StoreVector, MakeStoreRequest(0, 10'000), &response);
   EXPECT_EQ(ReasonOf(net::FromGrpcStatus(status)), Reason::kDiskFull);
   v1::WriteOutcome outcome;
   ASSERT_TRUE(net::FindDetail(status, &outcome));
@@ -548,9 +550,9 @@ TEST_F(GrpcServiceTest, PropagatesDeadlinesToWorkers) {
   EXPECT_LE(deadline, SystemClock().Now() + milliseconds(10'000));
 
   cluster_.Inject(cluster_.Info("c").shards[0].id, {MakeError(Reason::kUnavailable, "x")}, 1000);
-  const grpc::Status late =
+  const grpc::Status timed_out =
       Call(&v1::Vectron::Stub::Search, Query({1, 1}, 1), &response, milliseconds(100));
-  EXPECT_FALSE(late.ok());
+  EXPECT_FALSE(timed_out.ok());
 }
 
 TEST_F(GrpcServiceTest, CancelledSearchIsNotRetried) {
@@ -595,7 +597,7 @@ TEST_F(GrpcServiceTest, StreamsBatchesAndAcknowledgesEach) {
   for (uint64_t i = 0; i < kCount; ++i) {
     v1::StoreVectorsRequest message;
     if (i == 0) message.set_collection("c");
-    *message.mutable_points() = Store(i * 100, 100).points();
+    *message.mutable_points() = MakeStoreRequest(i * 100, 100).points();
     // One message is rejected, and the stream continues.
     if (i == 7) message.mutable_points(3)->add_vector(1);
     ASSERT_TRUE(stream->Write(message));
@@ -633,7 +635,7 @@ TEST_F(GrpcServiceTest, StreamAppliesBackpressure) {
     for (uint64_t i = 0; i < kCount; ++i) {
       v1::StoreVectorsRequest message;
       message.set_collection("c");
-      *message.mutable_points() = Store(i, 1).points();
+      *message.mutable_points() = MakeStoreRequest(i, 1).points();
       EXPECT_TRUE(stream->Write(message));
     }
     EXPECT_TRUE(stream->WritesDone());
@@ -665,7 +667,7 @@ TEST_F(GrpcServiceTest, CancelledStreamCompletesInFlightWrites) {
   auto stream = stub_->StoreVectors(&context);
   v1::StoreVectorsRequest message;
   message.set_collection("c");
-  *message.mutable_points() = Store(0, 10).points();
+  *message.mutable_points() = MakeStoreRequest(0, 10).points();
   ASSERT_TRUE(stream->Write(message));
   Mutex mutex;
   CondVar never_notified;
@@ -692,14 +694,14 @@ TEST_F(GrpcDecodeBudgetTest, AppliesToEachStreamedMessage) {
   message.set_collection("c");
   v1::StoreVectorsResponse ack;
 
-  *message.mutable_points() = Store(0, 10'000).points();
+  *message.mutable_points() = MakeStoreRequest(0, 10'000).points();
   ASSERT_TRUE(stream->Write(message));
   ASSERT_TRUE(stream->Read(&ack));
   EXPECT_EQ(ack.error().reason(), "LIMIT_EXCEEDED");
   EXPECT_THAT(ack.error().message(), HasSubstr("memory budget"));
 
-  message.clear_collection();  // Inherited from the rejected message.
-  *message.mutable_points() = Store(0, 1).points();
+  message.clear_collection();  // The name is inherited from the rejected message.
+  *message.mutable_points() = MakeStoreRequest(0, 1).points();
   ASSERT_TRUE(stream->Write(message));
   ASSERT_TRUE(stream->Read(&ack));
   EXPECT_EQ(ack.changed_count(), 1u);
@@ -711,7 +713,7 @@ TEST_F(GrpcServiceTest, StreamRejectsMissingCollectionName) {
   grpc::ClientContext context;
   auto stream = stub_->StoreVectors(&context);
   v1::StoreVectorsRequest message;
-  *message.mutable_points() = Store(0, 1).points();
+  *message.mutable_points() = MakeStoreRequest(0, 1).points();
   ASSERT_TRUE(stream->Write(message));
   ASSERT_TRUE(stream->WritesDone());
   v1::StoreVectorsResponse ack;

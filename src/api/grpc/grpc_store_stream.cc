@@ -25,7 +25,7 @@ struct Batch {
   v1::StoreVectorsRequest request;
   v1::StoreVectorsResponse response;
   size_t request_bytes = 0;
-  std::shared_ptr<MemoryCharge> memory;  // Covers the decoded request.
+  std::shared_ptr<MemoryCharge> memory;  // Accounts for the decoded request's memory.
   Status parse_status;                   // An error if parsing exceeded the decode budget.
 };
 
@@ -44,13 +44,13 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
 
   void OnBegin() override {
     deadline_ = DeadlineFromNow(*options_.clock);
-    const Status admitted = options_.access->Authenticate(RequestHeadOf(head())).status();
-    if (!admitted.ok()) {
+    const Status auth_status = options_.access->Authenticate(RequestHeadOf(head())).status();
+    if (!auth_status.ok()) {
       {
         MutexLock lock(mutex_);
         finished_ = true;
       }
-      return Finish(net::ToGrpcStatus(admitted));
+      return Finish(net::ToGrpcStatus(auth_status));
     }
     MutexLock lock(mutex_);
     MaybeRead();
@@ -194,11 +194,11 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     if (reading_ != nullptr || input_ended_ || broken_ || finished_) return;
     if (unacked_count_ >= options_.stream_writes_max) return;
     if (unacked_bytes_ >= options_.limits.request_bytes_max) return;
-    if (spare_.empty()) {
+    if (free_batches_.empty()) {
       reading_ = std::make_unique<Batch>();
     } else {
-      reading_ = std::move(spare_.back());
-      spare_.pop_back();
+      reading_ = std::move(free_batches_.back());
+      free_batches_.pop_back();
     }
     StartRead(&reading_->request);
   }
@@ -222,9 +222,10 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
     --unacked_count_;
     unacked_bytes_ -= batch->request_bytes;
     // Do not retain the memory of large messages.
-    constexpr size_t kSpareBytesMax = 4 << 20;
+    constexpr size_t kReusableBytesMax = 4 << 20;
     const size_t decoded_bytes = std::exchange(batch->memory, nullptr)->bytes();
-    if (batch->request_bytes + decoded_bytes <= kSpareBytesMax) spare_.push_back(std::move(batch));
+    if (batch->request_bytes + decoded_bytes <= kReusableBytesMax)
+      free_batches_.push_back(std::move(batch));
   }
 
   // Must be the last action of a callback, because the stream may be destroyed afterwards.
@@ -250,16 +251,16 @@ class StoreStream final : public net::StreamCall<v1::StoreVectorsRequest, v1::St
   std::atomic<bool> cancelled_{false};
 
   Mutex mutex_;
-  std::string collection_ ABSL_GUARDED_BY(mutex_);  // The most recently named collection.
-  std::unique_ptr<Batch> reading_ ABSL_GUARDED_BY(mutex_);
+  std::string collection_ ABSL_GUARDED_BY(mutex_);  // Default for messages that omit the name.
+  std::unique_ptr<Batch> reading_ ABSL_GUARDED_BY(mutex_);  // Target of the pending read, or null.
   // Acknowledgements to send. The first is in flight while sending_ is true.
   std::deque<std::unique_ptr<Batch>> acks_ ABSL_GUARDED_BY(mutex_);
-  std::vector<std::unique_ptr<Batch>> spare_ ABSL_GUARDED_BY(mutex_);
+  std::vector<std::unique_ptr<Batch>> free_batches_ ABSL_GUARDED_BY(mutex_);
   uint64_t next_index_ ABSL_GUARDED_BY(mutex_) = 0;
   size_t unacked_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Read but not yet acknowledged.
   size_t unacked_bytes_ ABSL_GUARDED_BY(mutex_) = 0;
   bool input_ended_ ABSL_GUARDED_BY(mutex_) = false;
-  bool broken_ ABSL_GUARDED_BY(mutex_) = false;
+  bool broken_ ABSL_GUARDED_BY(mutex_) = false;  // The call was cancelled or a send failed.
   bool sending_ ABSL_GUARDED_BY(mutex_) = false;
   bool finished_ ABSL_GUARDED_BY(mutex_) = false;
 };

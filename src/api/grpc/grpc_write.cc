@@ -10,7 +10,7 @@
 namespace vectron::api {
 namespace {
 
-// Targets `op` at the request's ids, or at the points that match its filter.
+// Returns a write that applies `op` to the request's ids, or to the points that match its filter.
 template <typename Request, typename Op>
 StatusOr<gateway::WriteRequest> WithSelection(const Request& request, Op op) {
   VECTRON_ASSIGN_OR_RETURN(op.ids, ToPointIds(request.ids()));

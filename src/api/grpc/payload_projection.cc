@@ -27,12 +27,14 @@ StatusOr<PayloadProjection> PayloadProjection::Of(const v1::Select& select) {
                            ToPaths(select.payload_exclude(), "payload_exclude"));
   Select& selected = projection.select_;
   selected = SelectPaths(projection.include_);
-  // With both, exclusions refer to the included payload, so they cannot be applied first.
+  // If there are include paths, the exclude paths refer to the payload that remains after
+  // inclusion, so the shards cannot apply them. Apply() does.
   if (projection.include_.empty()) selected.payload_exclude = projection.exclude_;
   selected.payload = select.payload();
   selected.vectors = select.vectors();
-  // The list is searched for every vector of every record, so it must be short. Truncating it is
-  // safe: with more than kVectorNamesMax distinct names, one is unknown and validation fails.
+  // The list of vector names is searched for every vector of every record, so it must be short.
+  // Truncating it is safe: with more than kVectorNamesMax distinct names, one is unknown and
+  // validation fails.
   std::vector<std::string>& names = selected.vector_names;
   for (const std::string& name : select.vector_names()) {
     if (std::find(names.begin(), names.end(), name) == names.end()) names.push_back(name);

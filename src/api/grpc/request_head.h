@@ -5,7 +5,8 @@
 
 namespace vectron::api {
 
-// The result points into `head`.
+// Returns the parts of a gRPC call's metadata that authentication needs. The result points into
+// `head`.
 inline auth::RequestHead RequestHeadOf(const net::CallHead& head) {
   return {head.api_key, head.authorization, head.method, head.peer_address};
 }

@@ -15,10 +15,11 @@ namespace {
 using google::protobuf::internal::WireFormatLite;
 using google::protobuf::io::CodedInputStream;
 
-// Supplies the bytes in blocks, and ends early if this thread's budget is exhausted.
-class ChargedInput final : public google::protobuf::io::ZeroCopyInputStream {
+// An input stream that charges each block it returns to this thread's work budget, and ends early
+// if the budget is exhausted.
+class BudgetedInputStream final : public google::protobuf::io::ZeroCopyInputStream {
  public:
-  explicit ChargedInput(std::string_view bytes)
+  explicit BudgetedInputStream(std::string_view bytes)
       : blocks_(bytes.data(), static_cast<int>(bytes.size()), kBlockBytes) {}
 
   bool Next(const void** data, int* size) override {
@@ -41,7 +42,7 @@ Status ParseRequest(std::string_view bytes, google::protobuf::Message* request) 
     VECTRON_RETURN_IF_ERROR(
         net::ChargeParsedSize(bytes, *request->GetDescriptor(),
                               [](size_t size) { return gateway::ChargeDecoded(size); }));
-    ChargedInput input(bytes);
+    BudgetedInputStream input(bytes);
     return request->ParseFromZeroCopyStream(&input) ? OkStatus() : net::MalformedMessage();
   });
 }

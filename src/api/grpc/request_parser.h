@@ -13,8 +13,8 @@ namespace vectron::api {
 
 // Parses a client's message within this thread's DecodeScope (gateway/decode_budget.h). Two bytes
 // on the wire can become a submessage of hundreds of bytes, so an estimate of the parsed size is
-// charged before anything is allocated. Errors: INVALID_ARGUMENT for malformed bytes, and those of
-// ChargeDecoded.
+// charged to the request's memory budget before anything is allocated. Errors: INVALID_ARGUMENT for
+// malformed bytes, and those of ChargeDecoded.
 Status ParseRequest(std::string_view bytes, google::protobuf::Message* request);
 
 // ParseRequest for a message that arrived compressed. The server has counted only the bytes that it

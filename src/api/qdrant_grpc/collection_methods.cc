@@ -22,7 +22,7 @@ using gateway::RequestOptions;
 template <typename Request>
 using ChangeRpc = Rpc<Request, pb::CollectionOperationResponse>;
 
-constexpr auto kFillChanged = [](const auto& /*result*/, pb::CollectionOperationResponse* out) {
+constexpr auto kSetResultTrue = [](const auto& /*result*/, pb::CollectionOperationResponse* out) {
   out->set_result(true);
   return OkStatus();
 };
@@ -32,7 +32,7 @@ Status CreateCollection(ChangeRpc<pb::CreateCollection> rpc, const RequestOption
   VECTRON_ASSIGN_OR_RETURN(cluster::CollectionSettings settings,
                            rest::ParseCreateCollection(rpc.request().collection_name(), body));
   rpc.session()->CreateCollection(std::move(settings), options.deadline,
-                                  rpc.Respond<cluster::CollectionInfo>(kFillChanged));
+                                  rpc.Respond<cluster::CollectionInfo>(kSetResultTrue));
   return OkStatus();
 }
 
@@ -44,7 +44,7 @@ Status UpdateCollection(ChangeRpc<pb::UpdateCollection> rpc, const RequestOption
       [patch](cluster::CollectionSettings* settings) {
         return rest::ApplySettingsPatch(patch, settings);
       },
-      options.deadline, rpc.Respond<uint64_t>(kFillChanged));
+      options.deadline, rpc.Respond<uint64_t>(kSetResultTrue));
   return OkStatus();
 }
 
@@ -108,7 +108,7 @@ Status GetClusterInfo(Rpc<pb::CollectionClusterInfoRequest, pb::CollectionCluste
 
 StatusOr<cluster::AliasChange> ToAliasChange(const pb::AliasOperations& action) {
   cluster::AliasChange change;
-  // An empty name would turn the change into a deletion.
+  // Reject empty names: an AliasChange without `collection` and `rename_from` deletes the alias.
   bool has_names = action.has_delete_alias();
   if (action.has_create_alias()) {
     change.alias = action.create_alias().alias_name();
@@ -132,7 +132,7 @@ Status UpdateAliases(ChangeRpc<pb::ChangeAliases> rpc, const RequestOptions& opt
     VECTRON_ASSIGN_OR_RETURN(change.changes.emplace_back(), ToAliasChange(action));
   }
   rpc.session()->ChangeCluster(std::move(change), options.deadline,
-                               rpc.Respond<uint64_t>(kFillChanged));
+                               rpc.Respond<uint64_t>(kSetResultTrue));
   return OkStatus();
 }
 
