@@ -17,7 +17,7 @@ StatusOr<std::string> Inflate(std::string_view compressed, size_t bytes_max) {
   if (inflateInit2(&stream, MAX_WBITS + kDetectFormat) != Z_OK) {
     return Internal("cannot initialize zlib");
   }
-  const std::unique_ptr<z_stream, int (*)(z_stream*)> end(&stream, inflateEnd);
+  const std::unique_ptr<z_stream, int (*)(z_stream*)> cleanup(&stream, inflateEnd);
   stream.next_in = reinterpret_cast<Bytef*>(const_cast<char*>(compressed.data()));
   stream.avail_in = static_cast<uInt>(compressed.size());
   std::string out;

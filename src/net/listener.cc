@@ -32,13 +32,13 @@ constexpr int kPortAttempts = 10;
 // If `*port` is 0, sets it to the port that was bound.
 ErrorCode ListenOn(const std::string& ip, uint16_t* port, tcp::acceptor* acceptor) {
   ErrorCode error;
-  const tcp::endpoint at(asio::ip::make_address(ip, error), *port);
-  if (!error) acceptor->open(at.protocol(), error);
+  const tcp::endpoint endpoint(asio::ip::make_address(ip, error), *port);
+  if (!error) acceptor->open(endpoint.protocol(), error);
   if (!error) fcntl(acceptor->native_handle(), F_SETFD, FD_CLOEXEC);
   if (!error) acceptor->set_option(tcp::acceptor::reuse_address(true), error);
   // [::] covers both IPv4 and IPv6.
-  if (!error && at.address().is_v6()) acceptor->set_option(asio::ip::v6_only(false), error);
-  if (!error) acceptor->bind(at, error);
+  if (!error && endpoint.address().is_v6()) acceptor->set_option(asio::ip::v6_only(false), error);
+  if (!error) acceptor->bind(endpoint, error);
   if (!error) acceptor->listen(tcp::acceptor::max_listen_connections, error);
   if (!error) *port = acceptor->local_endpoint(error).port();
   return error;
@@ -115,14 +115,15 @@ class Listener::State : public std::enable_shared_from_this<State> {
     }
     std::atomic<size_t>* const count = admission.ok() ? &admitted_count_ : &refused_count_;
     count->fetch_add(1);
-    std::shared_ptr<void> slot(nullptr,
-                               [self = shared_from_this(), count](void*) { count->fetch_sub(1); });
+    std::shared_ptr<void> connection_slot(
+        nullptr, [self = shared_from_this(), count](void*) { count->fetch_sub(1); });
     const auto timeout_ms = static_cast<unsigned>(options_.tcp_user_timeout.count());
     setsockopt(socket.native_handle(), IPPROTO_TCP, TCP_USER_TIMEOUT, &timeout_ms,
                sizeof(timeout_ms));
     ErrorCode ignored;
     const bool is_ipv6 = socket.local_endpoint(ignored).address().is_v6();
-    auto stream = Stream::Adopt(&loop_, socket.release(ignored), is_ipv6, std::move(slot));
+    auto stream =
+        Stream::Adopt(&loop_, socket.release(ignored), is_ipv6, std::move(connection_slot));
     if (stream.ok()) on_accept_(*std::move(stream), admission);
   }
 
@@ -139,27 +140,27 @@ class Listener::State : public std::enable_shared_from_this<State> {
 
 StatusOr<std::unique_ptr<Listener>> Listener::Start(ListenerOptions options, EventLoop* loop,
                                                     OnAccept on_accept) {
-  VECTRON_ASSIGN_OR_RETURN(const HostPort where, ParseHostPort(options.listen));
+  VECTRON_ASSIGN_OR_RETURN(const HostPort host_port, ParseHostPort(options.listen));
   const auto listen_error = [&](const std::string& cause) {
     return MakeError(Reason::kUnavailable,
                      fmt::format("cannot listen on {}: {}", options.listen, cause));
   };
-  const StatusOr<std::vector<std::string>> ips = LookUpHost(where.host);
+  const StatusOr<std::vector<std::string>> ips = LookUpHost(host_port.host);
   if (!ips.ok()) return listen_error(std::string(ips.status().message()));
   uint16_t port = 0;
   ErrorCode error;
   std::vector<tcp::acceptor> acceptors;
   for (int attempt = 0; attempt < kPortAttempts && acceptors.empty(); ++attempt) {
-    port = where.port;
+    port = host_port.port;
     acceptors = ListenOnAll(*ips, loop, &port, &error);
-    if (where.port != 0 || error != asio::error::address_in_use) break;
+    if (host_port.port != 0 || error != asio::error::address_in_use) break;
   }
   if (acceptors.empty()) return listen_error(error.message());
   auto state =
       std::make_shared<State>(std::move(options), loop, std::move(on_accept), std::move(acceptors));
   state->Start();
   return std::unique_ptr<Listener>(
-      new Listener(std::move(state), fmt::format("{}:{}", where.display_host, port), port));
+      new Listener(std::move(state), fmt::format("{}:{}", host_port.display_host, port), port));
 }
 
 Listener::Listener(std::shared_ptr<State> state, std::string address, uint16_t port)

@@ -34,8 +34,8 @@ class Listener {
   using OnAccept = std::function<void(std::unique_ptr<Stream> stream, const Status& admission)>;
 
   // Listens on every address that the host name resolves to. Returns INVALID_ARGUMENT for a
-  // malformed address, and UNAVAILABLE, with the address and the cause, if listening fails. Stop
-  // the listener before `loop`, and destroy it first.
+  // malformed address, and UNAVAILABLE, with the address and the cause, if listening fails. The
+  // listener must be stopped before `loop` is stopped, and destroyed before `loop` is destroyed.
   static StatusOr<std::unique_ptr<Listener>> Start(ListenerOptions options, EventLoop* loop,
                                                    OnAccept on_accept);
   ~Listener();

@@ -97,17 +97,17 @@ TEST_F(ListenerTest, BacksOffWhenOutOfFileDescriptors) {
   const OwnedFd client = Connect(PortOf((*listener)->address()));
   ASSERT_TRUE(Eventually([&] { return admitted_ == 1; }));
 
-  rlimit before{};
-  ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &before), 0);
+  rlimit original_limit{};
+  ASSERT_EQ(getrlimit(RLIMIT_NOFILE, &original_limit), 0);
   OwnedFd waiting(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0));
   // Use up every descriptor below the limit.
-  std::vector<OwnedFd> fill;
+  std::vector<OwnedFd> filler_fds;
   do {
-    fill.emplace_back(dup(waiting.get()));
-  } while (fill.back().get() < waiting.get());
-  rlimit none = before;
-  none.rlim_cur = static_cast<rlim_t>(fill.back().get()) + 1;
-  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &none), 0);
+    filler_fds.emplace_back(dup(waiting.get()));
+  } while (filler_fds.back().get() < waiting.get());
+  rlimit lowered_limit = original_limit;
+  lowered_limit.rlim_cur = static_cast<rlim_t>(filler_fds.back().get()) + 1;
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &lowered_limit), 0);
   sockaddr_in to{};
   to.sin_family = AF_INET;
   to.sin_port = htons(PortOf((*listener)->address()));
@@ -116,7 +116,7 @@ TEST_F(ListenerTest, BacksOffWhenOutOfFileDescriptors) {
   const std::clock_t cpu_before = std::clock();
   SleepUntil(SystemClock().Now() + milliseconds(400));
   const double cpu_seconds = static_cast<double>(std::clock() - cpu_before) / CLOCKS_PER_SEC;
-  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &before), 0);
+  ASSERT_EQ(setrlimit(RLIMIT_NOFILE, &original_limit), 0);
   EXPECT_LT(cpu_seconds, 0.1);
   EXPECT_TRUE(Eventually([&] { return admitted_ == 2; }));
 }

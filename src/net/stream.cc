@@ -33,7 +33,7 @@ Status ReadStatus(const ErrorCode& error) {
 
 // A handshake record has type 22 (RFC 8446, section 5.1). SSL 2 sets the high bit, and is left for
 // OpenSSL to reject. HTTP/1.1 and HTTP/2 begin with a letter.
-bool MayBeginTls(uint8_t first_byte) { return first_byte == 22 || first_byte >= 0x80; }
+bool MayBeTlsHandshake(uint8_t first_byte) { return first_byte == 22 || first_byte >= 0x80; }
 
 // Whether the peer has closed its side, even if its earlier data is still unread.
 bool HasPeerClosed(int socket) {
@@ -68,7 +68,7 @@ struct Stream::State : std::enable_shared_from_this<State> {
   // ssl::stream has internal timers, which stay on the loop of the handshake after MoveTo. Binding
   // the handler makes every step of an operation run on the current loop regardless.
   template <typename Handler>
-  auto OnLoop(Handler handler) {
+  auto BindToLoop(Handler handler) {
     return asio::bind_executor(loop->io().get_executor(), std::move(handler));
   }
   void RunHandshake(asio::ssl::stream_base::handshake_type side, Done done) {
@@ -86,21 +86,21 @@ struct Stream::State : std::enable_shared_from_this<State> {
   }
 
   EventLoop* loop;
-  std::shared_ptr<void> slot;
+  std::shared_ptr<void> connection_slot;
   tcp::socket socket;
   std::optional<asio::ssl::stream<tcp::socket&>> tls;
-  uint8_t first_byte = 0;  // What a client sent first to a TLS server.
+  uint8_t first_byte = 0;  // Peeked by a TLS server to detect a plaintext client.
   bool is_open = true;
 };
 
 Stream::Stream(EventLoop* loop) : state_(std::make_shared<State>(loop)) {}
 
 StatusOr<std::unique_ptr<Stream>> Stream::Adopt(EventLoop* loop, int socket, bool is_ipv6,
-                                                std::shared_ptr<void> slot) {
+                                                std::shared_ptr<void> connection_slot) {
   auto stream = std::make_unique<Stream>(loop);
   VECTRON_RETURN_IF_ERROR(stream->state_->Assign(socket, is_ipv6 ? tcp::v6() : tcp::v4()));
   stream->state_->SetOptions();
-  stream->state_->slot = std::move(slot);
+  stream->state_->connection_slot = std::move(connection_slot);
   return stream;
 }
 
@@ -108,7 +108,7 @@ Stream::~Stream() {
   ErrorCode ignored;
   state_->is_open = false;
   state_->socket.close(ignored);
-  state_->slot = nullptr;
+  state_->connection_slot = nullptr;
 }
 
 void Stream::Connect(const std::string& ip, uint16_t port, Done done) {
@@ -140,7 +140,7 @@ void Stream::Handshake(const TlsContext* tls, const char* protocol, const std::s
       [state = state_, done = std::move(done)](ErrorCode error, size_t) mutable {
         if (!state->is_open) return;
         if (error) return done(IoStatus(error));
-        if (MayBeginTls(state->first_byte)) {
+        if (MayBeTlsHandshake(state->first_byte)) {
           // An overloaded server would never catch up if it spent its time on handshakes with
           // clients that have already timed out.
           if (HasPeerClosed(state->socket.native_handle())) {
@@ -160,14 +160,14 @@ void Stream::ReadSome(std::span<char> buffer, IoDone done) {
   const asio::mutable_buffer into(buffer.data(), buffer.size());
   auto completion = state_->Completion(ReadStatus, std::move(done));
   if (!state_->tls) return state_->socket.async_read_some(into, std::move(completion));
-  state_->tls->async_read_some(into, state_->OnLoop(std::move(completion)));
+  state_->tls->async_read_some(into, state_->BindToLoop(std::move(completion)));
 }
 
 void Stream::WriteSome(std::string_view first, std::string_view second, IoDone done) {
   const std::array<asio::const_buffer, 2> from = {asio::buffer(first), asio::buffer(second)};
   auto completion = state_->Completion(IoStatus, std::move(done));
   if (!state_->tls) return state_->socket.async_write_some(from, std::move(completion));
-  state_->tls->async_write_some(from, state_->OnLoop(std::move(completion)));
+  state_->tls->async_write_some(from, state_->BindToLoop(std::move(completion)));
 }
 
 void Stream::ShutdownSend() {
@@ -180,7 +180,7 @@ void Stream::ShutdownSend() {
   SSL* const ssl = state_->tls->native_handle();
   const int before = SSL_get_shutdown(ssl);
   SSL_set_shutdown(ssl, before | SSL_RECEIVED_SHUTDOWN);
-  state_->tls->async_shutdown(state_->OnLoop(std::move(shut_down)));
+  state_->tls->async_shutdown(state_->BindToLoop(std::move(shut_down)));
   SSL_set_shutdown(ssl, before | SSL_SENT_SHUTDOWN);
 }
 

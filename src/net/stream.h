@@ -28,9 +28,10 @@ class Stream {
 
   // Creates a stream that is not connected yet.
   explicit Stream(EventLoop* loop);
-  // Takes ownership of an accepted socket. `slot` is released when the stream closes.
+  // Takes ownership of an accepted socket. `connection_slot` counts the connection toward the
+  // listener's limit, and is released when the stream closes.
   static StatusOr<std::unique_ptr<Stream>> Adopt(EventLoop* loop, int socket, bool is_ipv6,
-                                                 std::shared_ptr<void> slot);
+                                                 std::shared_ptr<void> connection_slot);
   ~Stream();
   Stream(const Stream&) = delete;
   Stream& operator=(const Stream&) = delete;

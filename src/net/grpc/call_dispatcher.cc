@@ -75,7 +75,8 @@ void CallDispatcher::DeliverMessages() {
   for (size_t i = 0; i < messages_.size(); ++i) {
     const Message message = messages_[i];
     if (message.ok &&
-        (message.call->ReadBytes() > kInlineDecodeBytesMax || message.call->ReadCompressed()) &&
+        (message.call->ReadMessageBytes() > kInlineDecodeBytesMax ||
+         message.call->IsReadMessageCompressed()) &&
         decode_pool_.TrySubmit(
             [call = message.call] { call->DeliverRead(true, /*may_run_inline=*/false); })) {
       continue;

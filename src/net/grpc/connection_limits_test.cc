@@ -136,9 +136,9 @@ TEST(GrpcServerTest, RapidResetsCannotExhaustCallLimit) {
   std::string flood;
   for (int i = 0; i < 15'000; ++i) {
     const int32_t id = peer.Request(Http2Peer::GrpcHeaders("/test.Keep/Keep"), "", true);
-    flood += peer.Take();
+    flood += peer.TakeOutput();
     peer.Reset(id);
-    flood += peer.Take();
+    flood += peer.TakeOutput();
   }
   Thread sender("sender", ThreadPriority::kNormal,
                 [&] { send(fd.get(), flood.data(), flood.size(), MSG_NOSIGNAL); });
@@ -159,7 +159,7 @@ TEST(GrpcServerTest, HandlerSeesCredentialsAndPeerBeforeAnyMessage) {
   auto headers = vectron::testing::Http2Peer::GrpcHeaders("/test.Keep/Keep");
   headers.insert(headers.end(), {{"api-key", "secret"}, {"authorization", "Bearer token"}});
   peer.Request(headers, "", /*keep_open=*/true);
-  SendAll(fd, peer.Take());
+  SendAll(fd, peer.TakeOutput());
   std::vector<ServerCall*> calls;
   ASSERT_TRUE(Eventually([&] { return !(calls = service.TakeCalls()).empty(); }));
   EXPECT_EQ(calls[0]->head().api_key, "secret");

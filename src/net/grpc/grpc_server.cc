@@ -130,14 +130,14 @@ void GrpcServer::Shutdown(std::chrono::milliseconds grace) {
   for (const auto& loop : loops_) {
     loop->ForEachConnection([](Connection& connection) { connection.Drain(); });
   }
-  if (!calls_.live.WaitUntilDrained(grace)) {
+  if (!calls_.in_flight.WaitUntilDrained(grace)) {
     const grpc::Status cause(grpc::StatusCode::UNAVAILABLE, "the server is shutting down");
     for (const auto& loop : loops_) {
       loop->ForEachConnection([&](Connection& connection) {
         static_cast<Http2Connection&>(connection).AbortCalls(cause);
       });
     }
-    calls_.live.WaitUntilDrained();
+    calls_.in_flight.WaitUntilDrained();
   }
   const TimePoint deadline = SystemClock().Now() + kClientCloseTimeout;
   for (const auto& loop : loops_) loop->WaitForConnections(deadline);

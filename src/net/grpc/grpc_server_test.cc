@@ -343,10 +343,10 @@ TEST_F(EchoServerTest, SurvivesClientDisconnectsAtAnyPoint) {
         std::string bytes;
         for (int k = 0; k < 5; ++k) {
           const int32_t id = peer.Request(headers, message);
-          bytes += peer.Take();
+          bytes += peer.TakeOutput();
           if (k == i % 5) {
             peer.Reset(id);
-            bytes += peer.Take();
+            bytes += peer.TakeOutput();
           }
         }
         // Send either all of the data or a truncated prefix.

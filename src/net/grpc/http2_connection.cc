@@ -37,7 +37,7 @@ void Http2Connection::Start(const Status& admission) {
   if (!admission.ok()) Refuse(admission);
   Open(std::min({options_.keepalive_interval, options_.keepalive_timeout,
                  options_.handshake_timeout, options_.idle_timeout, options_.request_timeout}));
-  stream().Handshake(options_.tls.get(), kProtocol, /*server_name=*/"",
+  stream().Handshake(options_.tls.get(), kAlpnProtocol, /*server_name=*/"",
                      [self = Shared(this)](const Status& status) {
                        const bool is_plaintext = ReasonOf(status) == Reason::kInvalidArgument;
                        if (is_plaintext) self->Refuse(status);

@@ -321,7 +321,7 @@ void Http2Session::ProcessInput(Http2Stream* stream) {
       stream->had_message_ = true;
       stream->partial_since_ = Http2Stream::kNever;
       if (stream->read_target_ != nullptr) {
-        stream->read_compressed_ = assembler.is_compressed();
+        stream->is_read_message_compressed_ = assembler.is_compressed();
         *std::exchange(stream->read_target_, nullptr) = assembler.Take();
         Emit(CallEvent::Kind::kRead, stream);
       }

@@ -43,7 +43,7 @@ class Http2Stream {
       : call_(call), id_(id), assembler_(message_bytes_max), opened_at_(SystemClock().Now()) {}
 
   // Whether the message that the last Read delivered is compressed. Stable until the next Read.
-  bool read_compressed() const { return read_compressed_; }
+  bool is_read_message_compressed() const { return is_read_message_compressed_; }
 
  private:
   friend class Http2Session;
@@ -63,7 +63,7 @@ class Http2Stream {
   // Bytes in assembler_ and pending_ that are included in the server-wide `received_bytes`.
   size_t counted_bytes_ = 0;
   std::string* read_target_ = nullptr;  // Destination of the pending Read.
-  bool read_compressed_ = false;
+  bool is_read_message_compressed_ = false;
   bool input_ended_ = false;
   bool discards_input_ = false;
   bool had_message_ = false;

@@ -58,7 +58,7 @@ class Http2SessionTest : public ::testing::Test {
   // Passes bytes in both directions until neither side has anything to send.
   void Exchange() {
     for (;;) {
-      const std::string requests = peer_.Take();
+      const std::string requests = peer_.TakeOutput();
       EXPECT_TRUE(session_.Receive(requests));
       std::string responses;
       session_.Send(1 << 20, &responses);
@@ -455,7 +455,7 @@ TEST_F(Http2SessionTest, TruncatesLongStatus) {
 
 // Every request triggers an immediate response, and the client reads none of them.
 TEST_F(Http2SessionTest, DetectsCongestionWhenClientDoesNotRead) {
-  EXPECT_TRUE(session_.Receive(peer_.Take()));
+  EXPECT_TRUE(session_.Receive(peer_.TakeOutput()));
   EXPECT_FALSE(session_.IsCongested());
   std::string requests;
   for (uint32_t id = 1; id < 12'000; id += 2) {
@@ -505,14 +505,14 @@ TEST(TinyWindowTest, SendsResponseThroughTinyWindow) {
                          });
     Http2Peer peer(window);
     const int32_t id = peer.Request(Http2Peer::GrpcHeaders(kEcho), Framed("x"));
-    ASSERT_TRUE(session.Receive(peer.Take()));
+    ASSERT_TRUE(session.Receive(peer.TakeOutput()));
     session.WriteAndFinish(&call->stream, "the response");
     for (int i = 0; i < 40 && !peer.response(id).closed; ++i) {
       std::string out;
       session.Send(1'000, &out);
       peer.Receive(out);
       peer.OpenWindow(id, static_cast<int>(window));
-      ASSERT_TRUE(session.Receive(peer.Take()));
+      ASSERT_TRUE(session.Receive(peer.TakeOutput()));
     }
     EXPECT_EQ(peer.response(id).body, Framed("the response")) << window;
     EXPECT_EQ(peer.response(id).headers.at("grpc-status"), "0");

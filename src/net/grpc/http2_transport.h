@@ -21,12 +21,12 @@ class Http2Transport : public Connection {
 
  protected:
   // The ALPN name of HTTP/2.
-  static constexpr const char* kProtocol = "h2";
+  static constexpr const char* kAlpnProtocol = "h2";
 
   Http2Transport(EventLoop* loop, std::unique_ptr<Stream> stream);
 
-  // Adds the connection to its loop and starts ticking. `timeout` is the shortest one that OnTick
-  // checks.
+  // Adds the connection to its loop and starts ticking. `timeout` is the shortest timeout that
+  // OnTick enforces, and determines the tick period.
   void Open(Duration timeout);
   // Starts reading and writing, or fails the connection if `handshake` is an error.
   void OnHandshake(const Status& handshake);
@@ -34,7 +34,8 @@ class Http2Transport : public Connection {
   void ScheduleFlush();
   // Makes the next tick come after about `period`, if that is shorter than usual.
   void ScheduleTick(Duration period);
-  // Continues on `loop`, starting with OnMoved. Call only from OnReceived.
+  // Moves the connection to `loop` at the next flush, and then calls OnMoved on that loop. Call
+  // only from OnReceived.
   void MoveTo(EventLoop* loop) { next_loop_ = loop; }
   // Closes the connection, unless it is already closed.
   void Fail(std::string_view cause);
@@ -46,7 +47,8 @@ class Http2Transport : public Connection {
   virtual void OnFlushed(bool is_idle) = 0;
   // While this is true and a write is pending, the transport stops reading.
   virtual bool IsCongested() const { return false; }
-  // Data that arrived before `now` has been read. See Timer.
+  // Called periodically to check timeouts. All data that arrived before `now` has already been
+  // read. See Timer.
   virtual void OnTick(TimePoint now) = 0;
   virtual void OnMoved() {}
   // Called exactly once. No other callback follows.

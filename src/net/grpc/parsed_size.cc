@@ -16,7 +16,8 @@ using google::protobuf::FieldDescriptor;
 using google::protobuf::internal::WireFormatLite;
 using google::protobuf::io::CodedInputStream;
 
-// A string, a packed list or an unknown field, excluding its contents.
+// Estimated memory overhead of a parsed string, packed list or unknown field, excluding its
+// contents.
 constexpr size_t kParsedFieldBytes = 64;
 
 // Estimates the size of an empty message. The members of a oneof share their storage.
@@ -34,8 +35,9 @@ WireFormatLite::WireType WireTypeOf(const FieldDescriptor& field) {
   return WireFormatLite::WireTypeForFieldType(static_cast<WireFormatLite::FieldType>(field.type()));
 }
 
-// Charges what the parser will allocate for the fields up to the limit of `input`. Input that this
-// scan cannot decode is rejected, because the parser might accept it and allocate uncharged memory.
+// Calls `charge` with the bytes that the parser will allocate for each field up to the limit of
+// `input`. Input that this scan cannot decode is rejected, because the parser might accept it and
+// allocate memory that was never counted.
 Status ChargeFields(const Descriptor& type, int depth, ParsedSizeCharge charge,
                     CodedInputStream* input) {
   if (depth > CodedInputStream::GetDefaultRecursionLimit()) return MalformedMessage();
@@ -66,9 +68,9 @@ Status ChargeFields(const Descriptor& type, int depth, ParsedSizeCharge charge,
     size_t bytes = kParsedFieldBytes;
     if (field != nullptr && field->is_repeated() &&
         WireTypeOf(*field) == WireFormatLite::WIRETYPE_VARINT) {
-      // Each byte may be an element.
-      const bool is_narrow = field->cpp_type() == FieldDescriptor::CPPTYPE_UINT32;
-      bytes += static_cast<size_t>(size) * (is_narrow ? sizeof(uint32_t) : sizeof(uint64_t));
+      // In a packed varint list, every byte on the wire may decode to a whole element.
+      const bool is_32_bit = field->cpp_type() == FieldDescriptor::CPPTYPE_UINT32;
+      bytes += static_cast<size_t>(size) * (is_32_bit ? sizeof(uint32_t) : sizeof(uint64_t));
     }
     VECTRON_RETURN_IF_ERROR(charge(bytes));
     input->Skip(size);

@@ -13,11 +13,12 @@ class Descriptor;
 
 namespace vectron::net {
 
+// Counts `bytes` against a memory limit. Returns an error if the limit is exceeded.
 using ParsedSizeCharge = absl::FunctionRef<Status(size_t bytes)>;
 
 // Estimates the memory that parsing `bytes` as a `type` would take, without allocating. Two bytes
-// on the wire can become a submessage of hundreds. The contents of strings and of fixed-width
-// arrays are not counted, because they do not grow.
+// on the wire can become a submessage of hundreds of bytes. The contents of strings and of
+// fixed-width arrays are not counted, because they are no larger in memory than on the wire.
 //
 // Calls `charge` for each field and returns its first error. Returns INVALID_ARGUMENT if `bytes`,
 // which must be less than 2 GiB, is malformed.

@@ -27,13 +27,13 @@ void AddWithImports(const FileDescriptor& file, std::set<const FileDescriptor*>*
   for (int i = 0; i < file.dependency_count(); ++i) AddWithImports(*file.dependency(i), seen, out);
 }
 
-void FillError(std::string what, Response* out) {
+void SetNotFoundError(std::string message, Response* out) {
   out->mutable_error_response()->set_error_code(grpc::StatusCode::NOT_FOUND);
-  out->mutable_error_response()->set_error_message(std::move(what));
+  out->mutable_error_response()->set_error_message(std::move(message));
 }
 
-void FillFile(const FileDescriptor* file, const std::string& what, Response* out) {
-  if (file == nullptr) return FillError(fmt::format("'{}' is not known", what), out);
+void SetFileResponse(const FileDescriptor* file, const std::string& name, Response* out) {
+  if (file == nullptr) return SetNotFoundError(fmt::format("'{}' is not known", name), out);
   std::set<const FileDescriptor*> seen;
   AddWithImports(*file, &seen, out->mutable_file_descriptor_response());
 }
@@ -72,11 +72,11 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
         }
         return;
       case Request::kFileByFilename:
-        return FillFile(pool.FindFileByName(request_.file_by_filename()),
-                        request_.file_by_filename(), out);
+        return SetFileResponse(pool.FindFileByName(request_.file_by_filename()),
+                               request_.file_by_filename(), out);
       case Request::kFileContainingSymbol:
-        return FillFile(pool.FindFileContainingSymbol(request_.file_containing_symbol()),
-                        request_.file_containing_symbol(), out);
+        return SetFileResponse(pool.FindFileContainingSymbol(request_.file_containing_symbol()),
+                               request_.file_containing_symbol(), out);
       case Request::kAllExtensionNumbersOfType:
         // Vectron defines no extensions.
         if (pool.FindMessageTypeByName(request_.all_extension_numbers_of_type()) != nullptr) {
@@ -84,10 +84,10 @@ class ReflectionService::Stream final : public StreamCall<Request, Response> {
               request_.all_extension_numbers_of_type());
           return;
         }
-        return FillError(fmt::format("'{}' is not known", request_.all_extension_numbers_of_type()),
-                         out);
+        return SetNotFoundError(
+            fmt::format("'{}' is not known", request_.all_extension_numbers_of_type()), out);
       case Request::kFileContainingExtension:
-        return FillError("there are no extensions", out);
+        return SetNotFoundError("there are no extensions", out);
       case Request::MESSAGE_REQUEST_NOT_SET:
         out->mutable_error_response()->set_error_code(grpc::StatusCode::INVALID_ARGUMENT);
         out->mutable_error_response()->set_error_message("the reflection request is empty");
@@ -104,8 +104,8 @@ ReflectionService::ReflectionService(std::vector<std::string> services)
   services_.push_back(name());
   // Older clients use only the v1alpha name. The messages are identical.
   for (const char* service : {name().c_str(), "grpc.reflection.v1alpha.ServerReflection"}) {
-    AddMethodOf(service, "ServerReflectionInfo",
-                [this] { return std::make_shared<Stream>(&services_); });
+    AddMethodForService(service, "ServerReflectionInfo",
+                        [this] { return std::make_shared<Stream>(&services_); });
   }
 }
 

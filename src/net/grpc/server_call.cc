@@ -14,8 +14,8 @@
 namespace vectron::net {
 namespace {
 
-// Health checks and reflection need no credential, and a stream keeps its request in memory until
-// the client closes it. Their requests contain only a name.
+// Message size limit for health checks and reflection. They need no credential, and a stream keeps
+// its request in memory until the client closes it. Their requests contain only a name.
 constexpr size_t kPublicMessageBytesMax = 4 << 10;
 
 bool IsPublicMethod(const std::string& method) {
@@ -26,7 +26,7 @@ bool IsPublicMethod(const std::string& method) {
 
 Http2Stream* ServerCall::Make(std::shared_ptr<Http2Connection> connection, int32_t id,
                               CallHead head, size_t message_bytes_max, Shared* shared) {
-  if (!shared->live.TryEnter(shared->calls_max)) return nullptr;
+  if (!shared->in_flight.TryEnter(shared->calls_max)) return nullptr;
   if (IsPublicMethod(head.method)) {
     message_bytes_max = std::min(message_bytes_max, kPublicMessageBytesMax);
   }
@@ -95,7 +95,7 @@ void ServerCall::WriteAndFinish(std::string message) {
 }
 
 void ServerCall::FailRead(Status error) {
-  // The stream must have the error before the handler can finish the call.
+  // The error must be recorded on the stream before the handler can finish the call.
   connection_->loop().Dispatch([this, error = std::move(error)] {
     connection_->WithSession([&](Http2Session& session) { session.Fail(&stream_, error); });
     DeliverRead(/*ok=*/false, /*may_run_inline=*/false);
@@ -103,7 +103,7 @@ void ServerCall::FailRead(Status error) {
 }
 
 void ServerCall::DeliverRead(bool ok, bool may_run_inline) {
-  if (ok && ReadCompressed()) {
+  if (ok && IsReadMessageCompressed()) {
     StatusOr<std::string> message = Inflate(*message_, message_bytes_max_);
     if (!message.ok()) return FailRead(message.status());
     *message_ = *std::move(message);
@@ -127,7 +127,7 @@ void ServerCall::Unref() {
   shared_.unread_responses.Remove(response_bytes_);
   Shared& shared = shared_;
   delete this;
-  shared.live.Leave();
+  shared.in_flight.Leave();
 }
 
 }  // namespace vectron::net

@@ -111,7 +111,7 @@ class ServerCall {
         : calls_max(calls_max), unread_responses(total_response_bytes_max) {}
 
     const size_t calls_max;
-    InFlightCalls live;  // Counts each call from acceptance to destruction.
+    InFlightCalls in_flight;  // Counts each call from acceptance to destruction.
     UnreadResponses unread_responses;
     // Request bytes that were received but not yet delivered to handlers.
     std::atomic<size_t> received_bytes{0};
@@ -146,14 +146,16 @@ class ServerCall {
   // Attaches the handler and starts it.
   void Serve(std::shared_ptr<CallHandler> handler);
   // Size of the message that was read.
-  size_t ReadBytes() const { return message_->size(); }
-  // Whether that message is compressed, in which case its size does not predict its decoding cost.
-  bool ReadCompressed() const { return stream_.read_compressed(); }
+  size_t ReadMessageBytes() const { return message_->size(); }
+  // Whether the message that was read is compressed, in which case its size does not predict its
+  // decoding cost.
+  bool IsReadMessageCompressed() const { return stream_.is_read_message_compressed(); }
   // Delivers kRead, after decompressing the message, or kReadFailed. The loop may defer these
   // events.
   void DeliverRead(bool ok, bool may_run_inline);
   void OnWritten(bool ok);
-  // Deliver kClosed and kAborted. As with the methods above, the call may be deleted on return.
+  // These two methods deliver kClosed and kAborted. As with the methods above, the call may be
+  // deleted on return.
   void OnClosed() { Unref(); }
   void OnAborted();
 
@@ -177,7 +179,7 @@ class ServerCall {
   std::atomic<int> ref_count_{2};
   std::atomic<bool> finished_{false};
   std::string* message_ = nullptr;  // Destination of the last Read.
-  // Charged to the shared total of unread responses until the call ends.
+  // Size of the response, which counts toward `shared_.unread_responses` until the call ends.
   size_t response_bytes_ = 0;
 };
 

@@ -55,7 +55,7 @@ class UnaryCall final : public CallHandler {
       : serve_(*serve),
         parse_(*parse),
         admit_(*admit),
-        arena_(OptionsWith(first_block_, sizeof(first_block_))) {}
+        arena_(MakeArenaOptions(first_block_, sizeof(first_block_))) {}
 
   const Request& request() const { return *request_; }
   // The response is created on first use.
@@ -73,10 +73,10 @@ class UnaryCall final : public CallHandler {
   std::shared_ptr<void>& context() { return context_; }
   Deadline DeadlineFromNow(const Clock& clock) const { return call_->DeadlineFromNow(clock); }
   // Whether the request arrived compressed. Valid while it is parsed.
-  bool was_compressed() const { return call_->ReadCompressed(); }
+  bool was_compressed() const { return call_->IsReadMessageCompressed(); }
   // Set when the call is cancelled.
   const std::atomic<bool>& cancelled() const { return cancelled_; }
-  // Holds the charge for the parsed request until the call ends.
+  // Keeps the parsed request's memory counted against the memory limit until the call ends.
   std::shared_ptr<MemoryCharge>& request_memory() { return request_memory_; }
 
   // Sends the response if `status` is OK, and the error otherwise. Call exactly once.
@@ -109,7 +109,7 @@ class UnaryCall final : public CallHandler {
   void OnCancelled() override { cancelled_.store(true, std::memory_order_relaxed); }
 
  private:
-  static google::protobuf::ArenaOptions OptionsWith(char* block, size_t bytes) {
+  static google::protobuf::ArenaOptions MakeArenaOptions(char* block, size_t bytes) {
     google::protobuf::ArenaOptions options;
     options.initial_block = block;
     options.initial_block_size = bytes;
@@ -143,7 +143,7 @@ class StreamCall : public CallHandler {
     OnBegin();
   }
   void OnRead(bool ok, bool /*may_run_inline*/) final {
-    malformed_ = ok && !Parse(bytes_, reading_);
+    malformed_ = ok && !Parse(bytes_, read_target_);
     std::string().swap(bytes_);
     OnReadDone(ok && !malformed_);
   }
@@ -159,7 +159,7 @@ class StreamCall : public CallHandler {
   }
 
   void StartRead(Request* request) {
-    reading_ = request;
+    read_target_ = request;
     call_->Read(&bytes_);
   }
   void StartWrite(const Response& response) {
@@ -173,14 +173,14 @@ class StreamCall : public CallHandler {
   const CallHead& head() const { return call_->head(); }
   Deadline DeadlineFromNow(const Clock& clock) const { return call_->DeadlineFromNow(clock); }
   // Whether the message arrived compressed. Valid in Parse.
-  bool was_compressed() const { return call_->ReadCompressed(); }
+  bool was_compressed() const { return call_->IsReadMessageCompressed(); }
   // True if the last message read was malformed. Valid in OnReadDone and after the last read.
   bool malformed() const { return malformed_; }
 
  private:
   ServerCall* call_ = nullptr;
   std::string bytes_;
-  Request* reading_ = nullptr;
+  Request* read_target_ = nullptr;
   bool malformed_ = false;
 };
 
@@ -200,10 +200,10 @@ class Service {
   explicit Service(std::string name) : name_(std::move(name)) {}
 
   void AddMethod(std::string_view method, MakeHandler make) {
-    AddMethodOf(name_, method, std::move(make));
+    AddMethodForService(name_, method, std::move(make));
   }
   // Registers a method under an alternative service name.
-  void AddMethodOf(std::string_view service, std::string_view method, MakeHandler make) {
+  void AddMethodForService(std::string_view service, std::string_view method, MakeHandler make) {
     methods_.emplace(std::string("/").append(service).append("/").append(method), std::move(make));
   }
   template <typename Request, typename Response>

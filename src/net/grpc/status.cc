@@ -25,7 +25,7 @@ std::string TruncateUtf8(std::string_view text, size_t bytes_max) {
 
 }  // namespace
 
-grpc::Status ToGrpcStatus(const Status& status, const google::protobuf::Message* extra) {
+grpc::Status ToGrpcStatus(const Status& status, const google::protobuf::Message* detail_message) {
   if (status.ok()) return grpc::Status::OK;
   const auto code = static_cast<grpc::StatusCode>(status.raw_code());
   const std::string message =
@@ -42,7 +42,7 @@ grpc::Status ToGrpcStatus(const Status& status, const google::protobuf::Message*
     for (auto& [key, value] : DetailsOf(status)) (*info.mutable_metadata())[key] = value;
     wire.add_details()->PackFrom(info);
   }
-  if (extra != nullptr) wire.add_details()->PackFrom(*extra);
+  if (detail_message != nullptr) wire.add_details()->PackFrom(*detail_message);
   while (wire.details_size() > 0 && wire.ByteSizeLong() > kDetailsBytesMax) {
     wire.mutable_details()->RemoveLast();
   }
@@ -65,11 +65,11 @@ Status FromGrpcStatus(const grpc::Status& status) {
   return Status(static_cast<absl::StatusCode>(status.error_code()), status.error_message());
 }
 
-bool FindDetail(const grpc::Status& status, google::protobuf::Message* extra) {
+bool FindDetail(const grpc::Status& status, google::protobuf::Message* detail_message) {
   google::rpc::Status wire;
   if (!wire.ParseFromString(status.error_details())) return false;
   for (const google::protobuf::Any& detail : wire.details()) {
-    if (detail.UnpackTo(extra)) return true;
+    if (detail.UnpackTo(detail_message)) return true;
   }
   return false;
 }

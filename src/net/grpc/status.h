@@ -13,16 +13,18 @@ class Message;
 
 namespace vectron::net {
 
-// If `extra` is not null, it is packed into the status details next to the ErrorInfo. Clients
-// accept only 8 KiB of trailers, so the message is truncated to 1,024 bytes and details that do not
-// fit are dropped.
-grpc::Status ToGrpcStatus(const Status& status, const google::protobuf::Message* extra = nullptr);
+// If `detail_message` is not null, it is packed into the status details next to the ErrorInfo.
+// Clients accept only 8 KiB of trailers, so the message is truncated to 1,024 bytes and details
+// that do not fit are dropped.
+grpc::Status ToGrpcStatus(const Status& status,
+                          const google::protobuf::Message* detail_message = nullptr);
 
 // Converts a status received from a peer. Without a Vectron ErrorInfo, as in errors from a proxy or
 // the transport, the result has only the code and message, and its reason is kNone.
 Status FromGrpcStatus(const grpc::Status& status);
 
-// Unpacks the detail with the type of `extra` into `extra`. Returns false if there is none.
-bool FindDetail(const grpc::Status& status, google::protobuf::Message* extra);
+// Unpacks the detail with the type of `detail_message` into `detail_message`. Returns false if
+// there is none.
+bool FindDetail(const grpc::Status& status, google::protobuf::Message* detail_message);
 
 }  // namespace vectron::net

@@ -49,8 +49,8 @@ void ApplyClientOptions(const HttpClientOptions& options, CURL* curl) {
   }
 }
 
-// libcurl verifies the URL's host, so this puts `name` there. Returns the CURLOPT_CONNECT_TO rule
-// that still connects to the original host.
+// Replaces the host in `url` with `name`, because libcurl verifies the certificate against the
+// URL's host. Returns the CURLOPT_CONNECT_TO rule that still connects to the original host.
 curl_slist* ReplaceHost(const std::string& name, CURLU* url) {
   char* host = nullptr;
   if (name.empty() || curl_url_get(url, CURLUPART_HOST, &host, 0) != CURLUE_OK) return nullptr;

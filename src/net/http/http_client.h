@@ -47,7 +47,7 @@ class HttpClient {
 
   explicit HttpClient(HttpClientOptions options);
 
-  // Returns the response, whatever its status code, or UNAVAILABLE if there is no complete one.
+  // Returns the response, whatever its status code, or UNAVAILABLE if no complete response arrives.
   StatusOr<Response> Send(const Request& request);
 
  private:
@@ -57,7 +57,8 @@ class HttpClient {
 
   const HttpClientOptions options_;
   Mutex mutex_;
-  // Each keeps its connection open. There are at most as many as there were concurrent requests.
+  // Pool of libcurl handles, each of which keeps its connection open. It grows to the peak number
+  // of concurrent requests.
   std::vector<Handle> idle_handles_ ABSL_GUARDED_BY(mutex_);
 };
 

@@ -18,7 +18,8 @@ class CertificateAuthority {
 
   // Returns credentials that trust this authority and have no certificate of their own.
   net::TlsCredentials Anonymous() const { return {.trusted_roots = ToPem(root_.get())}; }
-  // Also issues a certificate for `names`, such as "DNS:localhost,IP:127.0.0.1".
+  // Returns credentials that trust this authority and have a new certificate for `names`, such as
+  // "DNS:localhost,IP:127.0.0.1".
   net::TlsCredentials Issue(const std::string& names) const {
     const Key key = NewKey();
     net::TlsCredentials credentials = Anonymous();
@@ -36,7 +37,7 @@ class CertificateAuthority {
 
   static Key NewKey() { return {EVP_EC_gen("P-256"), EVP_PKEY_free}; }
 
-  // A null `issuer` makes the root.
+  // If `issuer` is null, creates the self-signed root certificate.
   Certificate Sign(EVP_PKEY* subject, X509* issuer, int extension_id,
                    const std::string& value) const {
     Certificate certificate(X509_new(), X509_free);

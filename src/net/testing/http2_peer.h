@@ -22,8 +22,8 @@ inline std::string Framed(std::string_view message) {
   return out.append(message);
 }
 
-// An in-memory HTTP/2 client for tests. Take returns its output and Receive feeds it input. It can
-// send requests that a real gRPC client never would.
+// An in-memory HTTP/2 client for tests. TakeOutput returns its output and Receive feeds it input.
+// It can send requests that a real gRPC client never would.
 class Http2Peer {
  public:
   using Headers = std::vector<std::pair<std::string, std::string>>;
@@ -92,7 +92,7 @@ class Http2Peer {
   }
 
   // Returns the pending output.
-  std::string Take() {
+  std::string TakeOutput() {
     std::string out;
     const uint8_t* bytes = nullptr;
     ssize_t size = 0;

@@ -18,13 +18,13 @@
 namespace vectron::net {
 namespace {
 
-struct Script {
+struct CallState {
   size_t received_bytes = 0;
   std::deque<std::string> responses;
   grpc::Status status;
 };
 // Called with each request message, and with null at the end of the request.
-using Step = std::function<void(const std::string* request, Script* script)>;
+using Step = std::function<void(const std::string* request, CallState* state)>;
 
 std::atomic<int> cancelled_count{0};
 
@@ -39,17 +39,17 @@ class ScriptedHandler final : public CallHandler {
   }
   void OnRead(bool ok, bool /*may_run_inline*/) override {
     has_ended_ = !ok;
-    if (ok) script_.received_bytes += request_.size();
-    step_(ok ? &request_ : nullptr, &script_);
+    if (ok) state_.received_bytes += request_.size();
+    step_(ok ? &request_ : nullptr, &state_);
     OnWritten(true);
   }
   void OnWritten(bool ok) override {
-    if (ok && !script_.responses.empty()) {
-      std::string response = std::move(script_.responses.front());
-      script_.responses.pop_front();
+    if (ok && !state_.responses.empty()) {
+      std::string response = std::move(state_.responses.front());
+      state_.responses.pop_front();
       return call_->Write(std::move(response));
     }
-    if (!ok || has_ended_ || !script_.status.ok()) return call_->Finish(script_.status);
+    if (!ok || has_ended_ || !state_.status.ok()) return call_->Finish(state_.status);
     call_->Read(&request_);
   }
   void OnCancelled() override { ++cancelled_count; }
@@ -58,31 +58,31 @@ class ScriptedHandler final : public CallHandler {
   const Step step_;
   ServerCall* call_ = nullptr;
   std::string request_;
-  Script script_;
+  CallState state_;
   bool has_ended_ = false;
 };
 
 class InteropService final : public Service {
  public:
   InteropService() : Service("test.Interop") {
-    Add("Echo", [](const std::string* request, Script* script) {
-      if (request != nullptr) script->responses.push_back(*request);
+    Add("Echo", [](const std::string* request, CallState* state) {
+      if (request != nullptr) state->responses.push_back(*request);
     });
-    Add("TotalSize", [](const std::string* request, Script* script) {
-      if (request == nullptr) script->responses.push_back(std::to_string(script->received_bytes));
+    Add("TotalSize", [](const std::string* request, CallState* state) {
+      if (request == nullptr) state->responses.push_back(std::to_string(state->received_bytes));
     });
     // The request lists the sizes of the responses.
-    Add("Generate", [](const std::string* request, Script* script) {
+    Add("Generate", [](const std::string* request, CallState* state) {
       std::istringstream sizes(request == nullptr ? "" : *request);
-      for (size_t size = 0; sizes >> size;) script->responses.emplace_back(size, '\0');
+      for (size_t size = 0; sizes >> size;) state->responses.emplace_back(size, '\0');
     });
     // The request is one byte with the status code, followed by the message.
-    Add("Fail", [](const std::string* request, Script* script) {
+    Add("Fail", [](const std::string* request, CallState* state) {
       if (request == nullptr) return;
-      script->status = {static_cast<grpc::StatusCode>(request->at(0)), request->substr(1)};
+      state->status = {static_cast<grpc::StatusCode>(request->at(0)), request->substr(1)};
     });
-    Add("CancelledCount", [](const std::string* request, Script* script) {
-      if (request != nullptr) script->responses.push_back(std::to_string(cancelled_count));
+    Add("CancelledCount", [](const std::string* request, CallState* state) {
+      if (request != nullptr) state->responses.push_back(std::to_string(cancelled_count));
     });
   }
 

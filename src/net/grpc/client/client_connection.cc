@@ -50,7 +50,7 @@ void ClientConnection::Connect(const HostPort& server, const std::string& ip) {
 void ClientConnection::OnConnected(const std::string& server_name) {
   setsockopt(stream().native_handle(), IPPROTO_TCP, TCP_NOTSENT_LOWAT, &kUnsentBytesMax,
              sizeof(kUnsentBytesMax));
-  stream().Handshake(options_.tls.get(), kProtocol, server_name,
+  stream().Handshake(options_.tls.get(), kAlpnProtocol, server_name,
                      [self = Shared(this)](const Status& status) { self->OnHandshake(status); });
 }
 
