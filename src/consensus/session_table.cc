@@ -11,8 +11,9 @@
 namespace vectron::consensus {
 namespace {
 
-// Keys: 's' session -> floor, sequence_max, last index, idle;
-//       'r' session sequence -> result.
+// Persisted key-value layout:
+//   's', session ID                   ->  floor, sequence_max, last_index, idle
+//   'r', session ID, sequence number  ->  encoded result
 constexpr char kSessionTag = 's';
 constexpr char kResultTag = 'r';
 

@@ -27,16 +27,16 @@ struct SessionChange {
 // linearizability at large scale and low latency", SOSP 2015). Stores the result of each applied
 // sequence number of each client session until the client acknowledges it. Usage:
 //
-//   if (auto before = sessions.Find(entry.session)) return *before;
+//   if (auto previous = sessions.Find(entry.session)) return *previous;
 //   ApplyResult result = ...;
 //   sessions.Record(entry.session, entry.index, result, &changes);
 //   // Write `changes` under a dedicated key prefix, in the same WriteBatch as the
 //   // entry's effects and the applied index.
 //
 // The table is bounded. Eviction depends only on the log, so all replicas agree. The least recently
-// used session loses its results but keeps a floor: a retry with a sequence number below it gets
-// OUTCOME_FORGOTTEN and is not applied. The session is dropped entirely only after
-// `idle_session_count_max` newer sessions have become idle.
+// used session becomes idle: it loses its results and keeps only its lowest acceptable sequence
+// number (its floor). A retry below the floor gets OUTCOME_FORGOTTEN and is not applied. The
+// session is dropped entirely only after `idle_session_count_max` newer sessions have become idle.
 //
 // The limits affect the replicated state and must be identical on all replicas. Not thread-safe.
 // Owned by the state machine.
@@ -86,7 +86,7 @@ class SessionTable {
     std::map<uint64_t, std::string> results;  // Encoded results by sequence number.
   };
   // Session IDs keyed by the index of their last entry, oldest first.
-  using ByAge = std::map<LogIndex, uint64_t>;
+  using SessionsByAge = std::map<LogIndex, uint64_t>;
 
   void DropResultsBelow(uint64_t floor, uint64_t id, Session* session,
                         std::vector<SessionChange>* changes);
@@ -96,9 +96,9 @@ class SessionTable {
 
   Options options_;
   absl::flat_hash_map<uint64_t, Session> sessions_;
-  // Each session is in exactly one of these.
-  ByAge active_;
-  ByAge idle_;
+  // Each session is in exactly one of `active_` and `idle_`.
+  SessionsByAge active_;
+  SessionsByAge idle_;
 };
 
 }  // namespace vectron::consensus

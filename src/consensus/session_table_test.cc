@@ -10,9 +10,9 @@ namespace vectron::consensus {
 namespace {
 
 // Stands in for the state machine's storage.
-using Stored = std::map<std::string, std::string>;
+using KeyValueStore = std::map<std::string, std::string>;
 
-void ApplyChanges(const std::vector<SessionChange>& changes, Stored* stored) {
+void ApplyChanges(const std::vector<SessionChange>& changes, KeyValueStore* stored) {
   for (const SessionChange& change : changes) {
     if (change.value.has_value()) {
       (*stored)[change.key] = *change.value;
@@ -24,10 +24,10 @@ void ApplyChanges(const std::vector<SessionChange>& changes, Stored* stored) {
 
 class SessionTableTest : public ::testing::Test {
  protected:
-  explicit SessionTableTest(const SessionTable::Options& options = Small())
+  explicit SessionTableTest(const SessionTable::Options& options = SmallLimits())
       : options_(options), table_(options) {}
 
-  static SessionTable::Options Small() {
+  static SessionTable::Options SmallLimits() {
     SessionTable::Options options;
     options.session_count_max = 3;
     options.idle_session_count_max = 2;
@@ -46,14 +46,14 @@ class SessionTableTest : public ::testing::Test {
     return true;
   }
 
-  Reason FoundReason(WriteSession write) {
+  Reason FindErrorReason(WriteSession write) {
     const auto found = table_.Find(write);
     return found.has_value() ? ReasonOf(found->status()) : Reason::kInternal;
   }
 
   const SessionTable::Options options_;
   SessionTable table_;
-  Stored stored_;
+  KeyValueStore stored_;
   LogIndex index_;
 };
 
@@ -86,14 +86,14 @@ TEST_F(SessionTableTest, AcknowledgedResultsAreDroppedAndNeverAppliedAgain) {
   ASSERT_TRUE(Apply({7, 2, 0}));
   ASSERT_TRUE(Apply({7, 5, 3}));
   EXPECT_EQ(stored_.size(), 2u);  // The session and the result of sequence number 5.
-  EXPECT_EQ(FoundReason({7, 1, 0}), Reason::kOutcomeForgotten);
-  EXPECT_EQ(FoundReason({7, 2, 0}), Reason::kOutcomeForgotten);
+  EXPECT_EQ(FindErrorReason({7, 1, 0}), Reason::kOutcomeForgotten);
+  EXPECT_EQ(FindErrorReason({7, 2, 0}), Reason::kOutcomeForgotten);
   EXPECT_FALSE(table_.Find({7, 3, 3}).has_value());  // Still in flight.
   EXPECT_TRUE(table_.Find({7, 5, 3})->ok());
 }
 
 TEST_F(SessionTableTest, WriteBelowAckedSequenceIsRejected) {
-  EXPECT_EQ(FoundReason({7, 4, 9}), Reason::kOutcomeForgotten);
+  EXPECT_EQ(FindErrorReason({7, 4, 9}), Reason::kOutcomeForgotten);
 }
 
 TEST_F(SessionTableTest, SequencesMayArriveOutOfOrderAcrossShards) {
@@ -105,21 +105,21 @@ TEST_F(SessionTableTest, SequencesMayArriveOutOfOrderAcrossShards) {
 
 TEST_F(SessionTableTest, ResultLimitEvictsLowestSequence) {
   for (uint64_t sequence = 1; sequence <= 5; ++sequence) ASSERT_TRUE(Apply({7, sequence, 0}));
-  EXPECT_EQ(FoundReason({7, 1, 0}), Reason::kOutcomeForgotten);
+  EXPECT_EQ(FindErrorReason({7, 1, 0}), Reason::kOutcomeForgotten);
   EXPECT_TRUE(table_.Find({7, 2, 0})->ok());
 }
 
 TEST_F(SessionTableTest, LargeResultIsNotKept) {
   ASSERT_TRUE(Apply({7, 1, 0}, std::string(101, 'x')));
-  EXPECT_EQ(FoundReason({7, 1, 0}), Reason::kOutcomeForgotten);
+  EXPECT_EQ(FindErrorReason({7, 1, 0}), Reason::kOutcomeForgotten);
 }
 
 TEST_F(SessionTableTest, EvictedSessionRejectsRetriesAndAcceptsNewWrites) {
   for (uint64_t session = 1; session <= 4; ++session) ASSERT_TRUE(Apply({session, 9, 0}));
   EXPECT_EQ(table_.session_count(), 3u);
   EXPECT_EQ(table_.idle_session_count(), 1u);
-  EXPECT_EQ(FoundReason({1, 9, 0}), Reason::kOutcomeForgotten);
-  EXPECT_EQ(FoundReason({1, 8, 0}), Reason::kOutcomeForgotten);
+  EXPECT_EQ(FindErrorReason({1, 9, 0}), Reason::kOutcomeForgotten);
+  EXPECT_EQ(FindErrorReason({1, 8, 0}), Reason::kOutcomeForgotten);
   EXPECT_TRUE(Apply({1, 10, 0}));
   EXPECT_FALSE(Apply({1, 10, 0}));
 }
@@ -129,7 +129,7 @@ TEST_F(SessionTableTest, RecentlyUsedSessionIsNotEvicted) {
   ASSERT_TRUE(Apply({1, 2, 0}));
   ASSERT_TRUE(Apply({4, 1, 0}));
   EXPECT_TRUE(table_.Find({1, 1, 0})->ok());
-  EXPECT_EQ(FoundReason({2, 1, 0}), Reason::kOutcomeForgotten);
+  EXPECT_EQ(FindErrorReason({2, 1, 0}), Reason::kOutcomeForgotten);
 }
 
 TEST_F(SessionTableTest, StoredFormIsBounded) {
@@ -153,7 +153,7 @@ TEST_F(SessionTableTest, ReloadedTableMatchesOriginal) {
     SessionTable loaded(options_);
     for (const auto& [key, value] : stored_) ASSERT_TRUE(loaded.Load(key, value).ok());
     ASSERT_TRUE(loaded.FinishLoad().ok());
-    Stored dumped;
+    KeyValueStore dumped;
     ApplyChanges(loaded.Dump(), &dumped);
     ASSERT_EQ(dumped, stored_) << "step " << step;
     table_ = SessionTable(options_);

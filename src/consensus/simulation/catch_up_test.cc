@@ -16,14 +16,15 @@ using std::chrono::seconds;
 using testing::kGroup;
 using testing::SimCluster;
 
-// Longer than the interval at which followers request entries again.
-constexpr milliseconds kRead{120};
+// Duration of one log read. Longer than the interval at which followers request entries again.
+constexpr milliseconds kReadLatency{120};
 
 class CatchUpTest : public testing::SimTest {
  protected:
   // Makes node 3 miss `count` writes per group, each too large to share a message. Then restarts
   // the other nodes to empty their entry caches.
-  static void MakeFollowerLag(SimCluster* cluster, int group_count, int count, Duration read) {
+  static void MakeFollowerLag(SimCluster* cluster, int group_count, int count,
+                              Duration read_latency) {
     const std::string large(1'300'000, 'x');
     for (int group = 0; group < group_count; ++group) {
       ASSERT_TRUE(cluster->Write(SimCluster::Group(group), "a").has_value());
@@ -36,7 +37,7 @@ class CatchUpTest : public testing::SimTest {
     for (const int node : {1, 2}) cluster->Crash(node);
     for (const int node : {1, 2}) {
       cluster->Restart(node);
-      cluster->SetDurations(node, {.reads = read});
+      cluster->SetDurations(node, {.reads = read_latency});
     }
     ASSERT_TRUE(cluster->RunUntil([&] { return cluster->AllHaveLeaders(); }));
     cluster->Run(seconds(1));
@@ -45,9 +46,9 @@ class CatchUpTest : public testing::SimTest {
 
 TEST_F(CatchUpTest, EachLogBlockIsReadOnce) {
   SimCluster cluster(Nodes(3));
-  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, 1, 30, kRead));
+  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, 1, 30, kReadLatency));
   cluster.Restart(3);
-  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 31); }, 35 * kRead));
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 31); }, 35 * kReadLatency));
   EXPECT_EQ(cluster.machine(3, kGroup).restore_count(), 0);
 }
 
@@ -56,7 +57,7 @@ TEST_F(CatchUpTest, ManyGroupsCatchUpConcurrently) {
   SimCluster::Options options = Nodes(3);
   options.group_count = kGroups;
   SimCluster cluster(options);
-  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, kGroups, 8, kRead));
+  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, kGroups, 8, kReadLatency));
   cluster.Restart(3);
   const auto all_converged = [&] {
     for (int group = 0; group < kGroups; ++group) {
@@ -64,20 +65,20 @@ TEST_F(CatchUpTest, ManyGroupsCatchUpConcurrently) {
     }
     return true;
   };
-  EXPECT_TRUE(cluster.RunUntil(all_converged, kGroups * 10 * kRead));
+  EXPECT_TRUE(cluster.RunUntil(all_converged, kGroups * 10 * kReadLatency));
 }
 
 // A node that lost its disk rejoins as a new replica and receives the log from the start.
 TEST_F(CatchUpTest, NewReplicaIsSentTheWholeLog) {
   SimCluster cluster(Nodes(3));
-  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, 1, 20, kRead));
+  ASSERT_NO_FATAL_FAILURE(MakeFollowerLag(&cluster, 1, 20, kReadLatency));
   cluster.StartJoining(4, kGroup);
   const std::vector<Member> members = {{ReplicaId(1), NodeId(1), false},
                                        {ReplicaId(2), NodeId(2), false},
                                        {ReplicaId(4), NodeId(4), true}};
   cluster.host(cluster.LeaderOf(kGroup))
       .ChangeMembers(kGroup, {members, {}}, kNoDeadline, [](const StatusOr<LogIndex>&) {});
-  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 21); }, 27 * kRead));
+  EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 21); }, 27 * kReadLatency));
   EXPECT_EQ(cluster.machine(4, kGroup).restore_count(), 0);
 }
 

@@ -53,7 +53,8 @@ TEST_F(ClusterTest, LeaderWithStalledDiskTransfersLeadershipAndFailsRequests) {
 }
 
 TEST_F(ClusterTest, WritesFailEarlyWhileStalledDisksPreventAQuorum) {
-  // Both followers of three, the leader and one follower, the follower of two, and a sole voter.
+  // The cases stall the disks of: both followers in a group of three, the leader and one follower
+  // in a group of three, the follower in a group of two, and a sole voter.
   struct Case {
     int node_count;
     std::vector<int> stalled;  // Offsets from the leader.
@@ -125,8 +126,9 @@ TEST_F(ClusterTest, CongestedLeaderSurvivesAPauseButNotAPartition) {
   }
 }
 
-// A leader sends nothing while it encodes a large proposal. This network delivers no fragments, so
-// only the leader's announcement can extend the timeouts.
+// A leader sends nothing while it encodes a large proposal. The simulated network delivers no
+// partial messages, so only the leader's advance notice of the large message can extend the
+// followers' election timeouts.
 TEST_F(ClusterTest, LeaderSurvivesAPauseAfterALargeProposal) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
@@ -183,7 +185,7 @@ TEST_F(ClusterTest, RestartedGroupIgnoresTheReadIndexOfAnEarlierRequest) {
 }
 
 TEST_F(ClusterTest, LaggingFollowerRejectsReadsAndIsNotElected) {
-  for (const int nth : {0, 1}) {  // One of the two followers would campaign first.
+  for (const int nth : {0, 1}) {  // Try both followers, to cover the one that campaigns first.
     SimCluster cluster(Nodes(3));
     ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
     const int leader = cluster.LeaderOf(kGroup);
@@ -324,8 +326,8 @@ TEST_F(ClusterTest, PartitionedLeaderIsReplacedAfterElectionTimeout) {
   cluster.network().Isolate(NodeId(static_cast<uint64_t>(leader)), true);
   ASSERT_TRUE(cluster.RunUntil(
       [&] {
-        const int now = cluster.LeaderOf(kGroup);
-        return now != 0 && now != leader;
+        const int current_leader = cluster.LeaderOf(kGroup);
+        return current_leader != 0 && current_leader != leader;
       },
       seconds(3)));
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
@@ -629,10 +631,10 @@ TEST_F(ClusterTest, LowDiskAcceptsDeletesAndRejectsGrowth) {
   cluster.Run(milliseconds(200));
   EXPECT_EQ(propose("d", DiskSpaceUse::kRemoval), Reason::kDiskFull);
   EXPECT_EQ(propose("e", DiskSpaceUse::kEssential), Reason::kNone);
-  // With no free space at all, the log releases its ballast.
+  // With no free space at all, the log deletes a ballast file to make room.
   cluster.disk(1).SetFreeBytes(0);
   EXPECT_EQ(propose("f", DiskSpaceUse::kEssential), Reason::kNone);
-  // Startup also releases a ballast.
+  // Startup on a full disk also deletes a ballast file.
   cluster.disk(1).SetFreeBytes(1 << 30);
   cluster.Run(milliseconds(200));
   cluster.Crash(1);
@@ -641,7 +643,7 @@ TEST_F(ClusterTest, LowDiskAcceptsDeletesAndRejectsGrowth) {
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Read(1, kGroup).has_value(); }));
 }
 
-uint64_t TraceOf(uint64_t seed) {
+uint64_t TraceHashOf(uint64_t seed) {
   SimCluster::Options options;
   options.seed = seed;
   options.network.seed = seed;
@@ -657,8 +659,9 @@ uint64_t TraceOf(uint64_t seed) {
 }
 
 TEST_F(ClusterTest, RunIsReproducibleFromSeed) {
-  for (uint64_t seed = 1; seed <= 5; ++seed) EXPECT_EQ(TraceOf(seed), TraceOf(seed)) << seed;
-  EXPECT_NE(TraceOf(1), TraceOf(2));
+  for (uint64_t seed = 1; seed <= 5; ++seed)
+    EXPECT_EQ(TraceHashOf(seed), TraceHashOf(seed)) << seed;
+  EXPECT_NE(TraceHashOf(1), TraceHashOf(2));
 }
 
 // Injects random crashes, partitions and message loss while a client writes. Every acknowledged
@@ -773,7 +776,7 @@ TEST_F(ClusterTest, SixteenGroupsOfThreeReplicasConverge) {
     }
     if (crashed && !restarted && total_done() > 80'000) {
       restarted = true;
-      cluster.Run(seconds(4));  // The other nodes truncate the entries that it is missing.
+      cluster.Run(seconds(4));  // The other nodes truncate the entries that `victim` lacks.
       cluster.Restart(victim);
     }
   }

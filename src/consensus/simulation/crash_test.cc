@@ -22,7 +22,7 @@ namespace {
 using testing::TestMachine;
 
 constexpr GroupId kCrashGroup{7};
-constexpr int kWriters = 4;
+constexpr int kConcurrentWrites = 4;
 
 struct Process {
   std::unique_ptr<Host> host;
@@ -57,9 +57,9 @@ std::string CommandOf(uint32_t number) {
 [[noreturn]] void WriteUntilKilled(const std::string& dir, uint32_t first, int ack_fd) {
   Process process = Open(dir);
   if (process.host == nullptr) _exit(3);
-  for (uint32_t number = first;; number += kWriters) {
+  for (uint32_t number = first;; number += kConcurrentWrites) {
     std::vector<std::future<bool>> responses;
-    for (uint32_t i = number; i < number + kWriters; ++i) {
+    for (uint32_t i = number; i < number + kConcurrentWrites; ++i) {
       auto done = std::make_shared<std::promise<bool>>();
       responses.push_back(done->get_future());
       process.host->Propose(kCrashGroup, {{9, i + 1, 0}, CommandOf(i)}, kNoDeadline,
@@ -107,7 +107,8 @@ TEST(CrashTest, AcknowledgedWritesSurviveKill) {
     ASSERT_EQ(waitpid(child, &status, 0), child);
     ASSERT_TRUE(killed && WIFSIGNALED(status))
         << "the writer exited before it was killed: " << status;
-    next += kWriters;  // Skip writes that may have been applied without being acknowledged.
+    next +=
+        kConcurrentWrites;  // Skip writes that may have been applied without being acknowledged.
   }
   Process process = Open(dir.path());
   ASSERT_NE(process.host, nullptr);

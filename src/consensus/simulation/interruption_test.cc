@@ -29,7 +29,7 @@ class InterruptionTest : public testing::SimTest {
   }
 };
 
-std::string Large(int i) { return fmt::format("{} {}", i, std::string(100 << 10, 'x')); }
+std::string LargeCommand(int i) { return fmt::format("{} {}", i, std::string(100 << 10, 'x')); }
 
 LogIndex FirstIndex(SimCluster* cluster, int node) {
   return cluster->host(node).GetStatus(kGroup)->first_index;
@@ -42,9 +42,9 @@ void Propose(SimCluster* cluster, int node, const std::string& command) {
 
 // Writes until the leader has truncated the entry after `index`, so that a follower whose log ends
 // at `index` needs a snapshot.
-bool WriteUntilLogPasses(SimCluster* cluster, LogIndex index) {
+bool WriteUntilTruncatedPast(SimCluster* cluster, LogIndex index) {
   for (int i = 0; i < 200; ++i) {
-    if (!cluster->Write(kGroup, Large(i)).has_value()) return false;
+    if (!cluster->Write(kGroup, LargeCommand(i)).has_value()) return false;
     cluster->Run(milliseconds(50));
     const int leader = cluster->LeaderOf(kGroup);
     if (leader != 0 && FirstIndex(cluster, leader) > Next(index)) return true;
@@ -52,7 +52,7 @@ bool WriteUntilLogPasses(SimCluster* cluster, LogIndex index) {
   return false;
 }
 
-bool AllCatchUp(SimCluster* cluster) {
+bool RunUntilAllCaughtUp(SimCluster* cluster) {
   return cluster->RunUntil([&] {
     const int leader = cluster->LeaderOf(kGroup);
     return leader != 0 &&
@@ -81,30 +81,30 @@ Status SetMembers(SimCluster* cluster, std::vector<Member> members) {
 TEST_F(InterruptionTest, RestoredSnapshotReplacesLongerUncommittedSuffix) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  const int old = cluster.LeaderOf(kGroup);
-  const NodeId old_node(static_cast<uint64_t>(old));
+  const int old_leader = cluster.LeaderOf(kGroup);
+  const NodeId old_node(static_cast<uint64_t>(old_leader));
   cluster.network().Isolate(old_node, true);
-  const LogIndex last = cluster.host(old).GetStatus(kGroup)->last_index;
-  for (int i = 0; i < 500; ++i) Propose(&cluster, old, fmt::format("lost {}", i));
-  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != old; }));
-  ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
-  cluster.SetDurations(old, {.apply = SimCluster::kForever});
+  const LogIndex last = cluster.host(old_leader).GetStatus(kGroup)->last_index;
+  for (int i = 0; i < 500; ++i) Propose(&cluster, old_leader, fmt::format("lost {}", i));
+  ASSERT_TRUE(cluster.RunUntil([&] { return cluster.LeaderOf(kGroup) != old_leader; }));
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
+  cluster.SetDurations(old_leader, {.apply = SimCluster::kForever});
   cluster.network().Isolate(old_node, false);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
   cluster.Run(milliseconds(100));
   // The snapshot is restored, but the log has not recorded that yet.
-  cluster.SetDurations(old, {.log = SimCluster::kForever});
+  cluster.SetDurations(old_leader, {.log = SimCluster::kForever});
   cluster.Run(milliseconds(10));
-  ASSERT_EQ(cluster.machine(old, kGroup).restore_count(), 1);
+  ASSERT_EQ(cluster.machine(old_leader, kGroup).restore_count(), 1);
   const int leader = cluster.LeaderOf(kGroup);
-  cluster.Crash(old);
-  cluster.SetDurations(old, {});
+  cluster.Crash(old_leader);
+  cluster.SetDurations(old_leader, {});
   // The remaining node still has all entries and sends no snapshot.
   cluster.Crash(leader);
-  cluster.Restart(old);
+  cluster.Restart(old_leader);
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   cluster.Restart(leader);
-  EXPECT_TRUE(AllCatchUp(&cluster));
+  EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
 }
 
 TEST_F(InterruptionTest, PowerLossDiscardsUnsyncedWrites) {
@@ -162,7 +162,7 @@ TEST_F(InterruptionTest, VoterRestoringSnapshotSurvivesLeaderCrash) {
   const int slow = cluster.LeaderOf(kGroup) % 3 + 1;
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
   cluster.Crash(slow);
-  ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
   cluster.SetDurations(slow, {.apply = SimCluster::kForever});
   cluster.Restart(slow);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
@@ -172,11 +172,11 @@ TEST_F(InterruptionTest, VoterRestoringSnapshotSurvivesLeaderCrash) {
   cluster.Run(seconds(1));
   EXPECT_TRUE(cluster.host(slow).GetStatus(kGroup)->health.ok())
       << cluster.host(slow).GetStatus(kGroup)->health;
-  // It is one of the two remaining voters, so the quorum needs it.
+  // The slow node is one of the two remaining voters, so the quorum needs it.
   cluster.SetDurations(slow, {});
   ASSERT_TRUE(cluster.Write(kGroup, "b").has_value());
   cluster.Restart(leader);
-  EXPECT_TRUE(AllCatchUp(&cluster));
+  EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
 }
 
 TEST_F(InterruptionTest, SnapshotIsRestoredAgainAfterACrash) {
@@ -185,7 +185,7 @@ TEST_F(InterruptionTest, SnapshotIsRestoredAgainAfterACrash) {
   const int slow = cluster.LeaderOf(kGroup) % 3 + 1;
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
   cluster.Crash(slow);
-  ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
   cluster.SetDurations(slow, {.apply = SimCluster::kForever});
   cluster.Restart(slow);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
@@ -194,17 +194,17 @@ TEST_F(InterruptionTest, SnapshotIsRestoredAgainAfterACrash) {
   cluster.Crash(slow);
   cluster.SetDurations(slow, {});
   cluster.Restart(slow);
-  EXPECT_TRUE(AllCatchUp(&cluster));
+  EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
 }
 
-TEST_F(InterruptionTest, ResentSnapshotDoesNotDisturbRestore) {
+TEST_F(InterruptionTest, ResentSnapshotDoesNotInterruptRestore) {
   SimCluster cluster(Nodes(3));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   const int slow = cluster.LeaderOf(kGroup) % 3 + 1;
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
   cluster.Crash(slow);
-  ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
   cluster.SetDurations(slow, {.apply = SimCluster::kForever});
   cluster.network().DropSnapshotResponses(true);
   cluster.Restart(slow);
@@ -212,7 +212,7 @@ TEST_F(InterruptionTest, ResentSnapshotDoesNotDisturbRestore) {
   cluster.Run(milliseconds(100));
   cluster.network().DropSnapshotResponses(false);
   cluster.SetDurations(slow, {});
-  EXPECT_TRUE(AllCatchUp(&cluster));
+  EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
 }
 
@@ -221,7 +221,7 @@ TEST_F(InterruptionTest, LogIsTruncatedOnceSlowStateMachineCatchesUp) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
   cluster.SetDurations(1, {.apply = SimCluster::kForever});
-  for (int i = 0; i < 40; ++i) Propose(&cluster, 1, Large(i));
+  for (int i = 0; i < 40; ++i) Propose(&cluster, 1, LargeCommand(i));
   cluster.Run(seconds(3));
   EXPECT_GT(cluster.host(1).log().disk_bytes(), 3u << 20);
   cluster.SetDurations(1, {});
@@ -240,7 +240,7 @@ TEST_F(InterruptionTest, MembershipChangeStaysCommittedAfterCrash) {
   const int slow = leader % 3 + 1;
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
   cluster.Crash(slow);
-  ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
   const auto id = [](int node) { return static_cast<uint64_t>(node); };
   // The follower is reachable during the change but receives no snapshot.
   cluster.SetDurations(leader, {.snapshots = SimCluster::kForever});
@@ -271,12 +271,12 @@ TEST_F(InterruptionTest, OlderChangesDoNotOverwriteSnapshotMembership) {
   cluster.network().Isolate(slow_node, true);
   const LogIndex last = cluster.host(slow).GetStatus(kGroup)->last_index;
   ASSERT_TRUE(SetMembers(&cluster, Members({1, 2, 3, 4}, {})).ok());
-  ASSERT_TRUE(WriteUntilLogPasses(&cluster, last));
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, last));
   cluster.network().Isolate(slow_node, false);
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.network().snapshot_count() == 1; }));
   cluster.Run(milliseconds(100));
   cluster.SetDurations(slow, {});
-  ASSERT_TRUE(AllCatchUp(&cluster));
+  ASSERT_TRUE(RunUntilAllCaughtUp(&cluster));
   EXPECT_EQ(cluster.machine(slow, kGroup).restore_count(), 1);
   EXPECT_EQ(cluster.host(slow).GetStatus(kGroup)->members, Members({1, 2, 3, 4}, {}));
 }
@@ -284,24 +284,24 @@ TEST_F(InterruptionTest, OlderChangesDoNotOverwriteSnapshotMembership) {
 TEST_F(InterruptionTest, LearnerReceivesSlowlySavedSnapshot) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  ASSERT_TRUE(WriteUntilLogPasses(&cluster, LogIndex(1)));
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, LogIndex(1)));
   cluster.SetDurations(1, {.snapshots = seconds(2)});
   cluster.StartJoining(2, kGroup);
   ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());
   cluster.Run(seconds(1));
   EXPECT_EQ(cluster.network().snapshot_count(), 0u);
-  EXPECT_TRUE(AllCatchUp(&cluster));
+  EXPECT_TRUE(RunUntilAllCaughtUp(&cluster));
   EXPECT_EQ(cluster.network().snapshot_count(), 1u);
 }
 
 TEST_F(InterruptionTest, LogKeepsUnflushedEntriesWhileSnapshotIsSaved) {
   SimCluster cluster(Nodes(1));
   ASSERT_TRUE(cluster.Write(kGroup, "a").has_value());
-  ASSERT_TRUE(WriteUntilLogPasses(&cluster, LogIndex(1)));
+  ASSERT_TRUE(WriteUntilTruncatedPast(&cluster, LogIndex(1)));
   cluster.machine(1, kGroup).RequestFlush();
   cluster.Run(seconds(2));
-  // Too little to trigger a flush, but enough to trigger a truncation.
-  for (int i = 0; i < 8; ++i) ASSERT_TRUE(cluster.Write(kGroup, Large(i)).has_value());
+  // Write too little data to trigger a flush, but enough to trigger a truncation.
+  for (int i = 0; i < 8; ++i) ASSERT_TRUE(cluster.Write(kGroup, LargeCommand(i)).has_value());
   cluster.SetDurations(1, {.snapshots = seconds(10)});
   cluster.StartJoining(2, kGroup);
   ASSERT_TRUE(SetMembers(&cluster, Members({1}, {2})).ok());

@@ -49,7 +49,8 @@ TEST_F(MembershipTest, GroupGrowsFromOneVoterToThree) {
   auto changed = ChangeMembers(&cluster, {MemberOf(1), MemberOf(2, true), MemberOf(3, true)});
   ASSERT_TRUE(changed.ok()) << changed.status();
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 10); }));
-  // The fast path is off, because learners could expose entries that the leader has not applied.
+  // The TryReadIndex fast path is disabled, because learners could expose entries that the leader
+  // has not applied.
   EXPECT_FALSE(cluster.host(1).TryReadIndex(kGroup).has_value());
   changed = ChangeMembers(&cluster, {MemberOf(1), MemberOf(2), MemberOf(3)});
   ASSERT_TRUE(changed.ok()) << changed.status();

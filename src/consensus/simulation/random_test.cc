@@ -9,6 +9,7 @@
 namespace vectron::consensus {
 namespace {
 
+// The seeds are split over this many test instances.
 constexpr uint64_t kParts = 6;
 constexpr uint64_t kSeeds = 300;
 
@@ -26,7 +27,7 @@ TEST_P(RandomTest, GroupSurvivesRandomFaults) {
     total.snapshots += stats.snapshots;
     return failure;
   });
-  // Record how much the runs exercised.
+  // Report the total activity of all runs.
   RecordProperty("writes", fmt::format("{}", total.writes));
   RecordProperty("terms", fmt::format("{}", total.terms));
   RecordProperty("memberships", fmt::format("{}", total.memberships));
