@@ -189,7 +189,7 @@ TEST_F(PlacementTest, DropBecomesVisibleOnlyAfterItsFence) {
   ASSERT_TRUE(Heartbeat({NodeId(1), Map()->version, {}}).ok());  // reports the map, not the fence
   EXPECT_EQ(dropped.wait_for(milliseconds(50)), std::future_status::timeout);
   EXPECT_TRUE(Map()->collections.contains("a"));
-  EXPECT_EQ(*WithFences([&] { return dropped.get(); }), true);
+  EXPECT_EQ(*WhileConfirmingFences([&] { return dropped.get(); }), true);
   EXPECT_EQ(*Drop("a"), false);
 }
 
@@ -244,7 +244,7 @@ TEST_F(PlacementTest, ChangeOfSettingsAndItsRetryWaitForTheSecondFence) {
   });
   EXPECT_EQ(ReasonOf(retried.status()), Reason::kOutcomeUnknown);
   EXPECT_EQ(changed.wait_for(milliseconds(0)), std::future_status::timeout);
-  EXPECT_TRUE(WithFences([&] { return changed.get(); }).ok());
+  EXPECT_TRUE(WhileConfirmingFences([&] { return changed.get(); }).ok());
   EXPECT_TRUE(Submit(change).ok());
 }
 
@@ -322,8 +322,8 @@ TEST_F(PlacementTest, AllMetadataSurvivesRestarts) {
   ASSERT_TRUE(Register(MakeRegisterRequest(1, "", "h:1", {{"zone", "a"}})).ok());
   CreateAndWait(Config("kept", 3));
   CreateAndWait(Config("dropped", 1));
-  ASSERT_EQ(*WithFences([&] { return Drop("dropped"); }), true);
-  const auto indexed = WithFences([&] {
+  ASSERT_EQ(*WhileConfirmingFences([&] { return Drop("dropped"); }), true);
+  const auto indexed = WhileConfirmingFences([&] {
     return Submit(
         cluster::SetPayloadIndex{"kept", "a.b[]", PayloadIndex{.type = PayloadType::kUuid}});
   });

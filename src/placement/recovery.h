@@ -19,15 +19,15 @@ namespace vectron::placement {
 // The cluster state that the surviving member has collected from disk and from other nodes.
 struct RecoveryInput {
   cluster::ShardReplica survivor;
-  std::set<NodeId> lost;            // the nodes that the operator declared lost
-  std::set<NodeId> running;         // nodes in `lost` that still responded
-  std::set<NodeId> responded;       // the other nodes that sent their maps
-  cluster::ClusterMapPtr newest;    // the newest map seen; not null
-  uint64_t checkpoint_version = 0;  // the map version of the survivor's checkpoint
+  std::set<NodeId> lost;              // the nodes that the operator declared lost
+  std::set<NodeId> running;           // nodes in `lost` that still responded
+  std::set<NodeId> responded;         // the other nodes that sent their maps
+  cluster::ClusterMapPtr newest_map;  // the newest map seen; not null
+  uint64_t checkpoint_version = 0;    // the map version of the survivor's checkpoint
 };
 
 // Returns the nodes that are neither lost nor removed and have not sent their map. They may have
-// acted on a map that is newer than `input.newest`.
+// acted on a map that is newer than `input.newest_map`.
 std::vector<cluster::NodeInfo> NodesWithoutResponse(const RecoveryInput& input);
 
 // Returns INVALID_ARGUMENT, with a remedy, if recovery is unnecessary or could split the cluster.

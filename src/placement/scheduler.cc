@@ -15,7 +15,7 @@ namespace {
 using Group = ClusterView::Group;
 using Replica = ClusterView::Replica;
 
-// Whether the counts differ enough to justify moving one item from `high_count` to `low_count`.
+// Whether two nodes' replica (or leader) counts differ enough to justify moving one between them.
 bool IsImbalanced(size_t high_count, size_t low_count) {
   return high_count >= low_count + 2 + low_count / 10;
 }
@@ -73,7 +73,7 @@ class Planner {
   // Completes or repairs a change in progress. A change that waits for a lost node does not count
   // toward the concurrency limits.
   void AdvanceChange(const Group& group) {
-    busy_.insert(group.group);
+    changing_groups_.insert(group.group);
     if (group.leader.has_value() && group.leader->conf_version >= group.conf_version) {
       plan_.update.completed.push_back({group.group, group.conf_version});
     } else if (!RepairChange(group)) {
@@ -96,15 +96,15 @@ class Planner {
     }
     for (const Replica& replica : group.replicas) {
       if (replica.is_member() && replica.lost && !group.has_quorum_after_change() &&
-          ReinstateOne(group, &change)) {
+          ReinstateLeavingReplica(group, &change)) {
         Remove(replica, &change);
       }
       if (replica.info.state != cluster::ReplicaState::kJoining || !replica.lost) continue;
       const bool replaced = AddReplacementFor(replica, group, &change);
-      // a node will be available soon
+      // If a candidate node exists but is busy, wait until it is available.
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
       if (replaced || (!has_live_leaving_replica && change.target_nodes.size() > 1) ||
-          ReinstateOne(group, &change)) {
+          ReinstateLeavingReplica(group, &change)) {
         Remove(replica, &change);
       } else {
         ReportBlocked(
@@ -119,7 +119,7 @@ class Planner {
   void ForEachStableGroup(size_t changes_max, void (Planner::*step)(const Group&)) {
     for (const Group& group : view_.groups()) {
       if (changing_count_ >= changes_max) return;
-      if (busy_.contains(group.group)) continue;
+      if (changing_groups_.contains(group.group)) continue;
       // A group without a leader may not have started yet, so its initial members must not change.
       if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) continue;
       (this->*step)(group);
@@ -137,7 +137,7 @@ class Planner {
       const ClusterView::Node& node = view_.nodes()[replica.node];
       const bool is_permanent = !node.dead || node.info->state == cluster::NodeState::kRemoved;
       const bool replaced = AddReplacementFor(replica, group, &change);
-      // a node will be available soon
+      // If a candidate node exists but is busy, wait until it is available.
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
       // Removing a permanently lost replica costs nothing, and lets its node host a new one.
       if (replaced || (is_permanent && change.target_nodes.size() > 1)) {
@@ -205,7 +205,7 @@ class Planner {
         Submit(std::move(change));
         return;
       }
-      if (selector_.CountCandidates(group) > 0) return;  // a node will be available soon
+      if (selector_.CountCandidates(group) > 0) return;  // wait for a busy candidate node
       ReportBlocked(group,
                     fmt::format("cannot move its replica off node {}: no other node can host it",
                                 node.info->node.value()));
@@ -233,7 +233,8 @@ class Planner {
     while (changing_count_ < options_.moves_max) {
       std::optional<BalancingMove> best;
       for (const Group& group : view_.groups()) {
-        if (group.is_placement() || busy_.contains(group.group) || pinned_.contains(group.group)) {
+        if (group.is_placement() || changing_groups_.contains(group.group) ||
+            pinned_.contains(group.group)) {
           continue;
         }
         if (!group.leader.has_value() || group.leader->conf_version < group.conf_version) continue;
@@ -268,7 +269,8 @@ class Planner {
     }
   }
 
-  // A change under construction. `target_nodes` lists the nodes that are members after it.
+  // A change under construction. `target_nodes` lists the nodes that are members once the change
+  // completes.
   struct Change {
     explicit Change(const Group& group) : body{group.group, group.conf_version, {}, {}} {
       for (const Replica& replica : group.replicas) {
@@ -280,8 +282,8 @@ class Planner {
   };
 
   // Whether `node` may be the target of a non-urgent move. A node that has just joined may be
-  // replacing one whose death is not detected yet. Moving another replica of that node's shards
-  // would leave them with two members that lack the data.
+  // replacing one whose death is not detected yet. Moving a second replica of a shard that the dead
+  // node hosted would leave that shard with two members that lack the data.
   bool CanReceiveMove(const Group& group, size_t node) const {
     return view_.nodes()[node].stable && selector_.CanHostNow(group, node);
   }
@@ -308,7 +310,7 @@ class Planner {
   // Reinstates the live leaving replica with the highest applied index. Requires a leader, whose
   // report shows that the replica has not been removed yet. The placement group is exempt, because
   // its leader runs this code and may itself be leaving.
-  bool ReinstateOne(const Group& group, Change* change) {
+  bool ReinstateLeavingReplica(const Group& group, Change* change) {
     if (!group.leader.has_value() && !group.is_placement()) return false;
     const Replica* best = nullptr;
     for (const Replica& replica : group.replicas) {
@@ -352,7 +354,7 @@ class Planner {
 
   bool Submit(Change change) {
     if (change.body.add.empty() && change.body.remove.empty()) return false;
-    busy_.insert(change.body.group);
+    changing_groups_.insert(change.body.group);
     ++changing_count_;
     plan_.update.changes.push_back(std::move(change.body));
     return true;
@@ -366,7 +368,7 @@ class Planner {
   const SchedulerOptions& options_;
   NodeSelector selector_;
   std::set<GroupId> pinned_;
-  std::set<GroupId> busy_;
+  std::set<GroupId> changing_groups_;
   size_t changing_count_ = 0;
   Plan plan_;
 };
@@ -377,7 +379,7 @@ class LeaderPlanner {
  public:
   LeaderPlanner(const ClusterView& view, const SchedulerOptions& options)
       : view_(view), options_(options) {
-    for (const ClusterView::Node& node : view.nodes()) counts_.push_back(node.leader_count);
+    for (const ClusterView::Node& node : view.nodes()) leader_counts_.push_back(node.leader_count);
   }
 
   std::vector<std::pair<NodeId, cluster::LeaderTransfer>> Run(const std::vector<Pin>& pins) {
@@ -429,9 +431,11 @@ class LeaderPlanner {
     for (const Replica& replica : group.replicas) {
       if (!view_.nodes()[replica.node].AcceptsReplicas(/*for_placement=*/false)) continue;
       if (view_.nodes()[replica.node].has_resource_alarm) continue;
-      if (!must_transfer && !IsImbalanced(counts_[from], counts_[replica.node])) continue;
+      if (!must_transfer && !IsImbalanced(leader_counts_[from], leader_counts_[replica.node]))
+        continue;
       if (!CanLead(group, replica, is_urgent)) continue;
-      if (best == nullptr || counts_[replica.node] < counts_[best->node]) best = &replica;
+      if (best == nullptr || leader_counts_[replica.node] < leader_counts_[best->node])
+        best = &replica;
     }
     if (best != nullptr) Transfer(group, *best);
   }
@@ -439,8 +443,8 @@ class LeaderPlanner {
   void Transfer(const Group& group, const Replica& to) {
     const Replica& from = group.replicas[group.leader->replica];
     if (&from == &to) return;
-    --counts_[from.node];
-    ++counts_[to.node];
+    --leader_counts_[from.node];
+    ++leader_counts_[to.node];
     transfers_.emplace_back(
         from.info.node,
         cluster::LeaderTransfer{ShardId(group.group.value()), group.leader->term, to.info.replica});
@@ -448,7 +452,7 @@ class LeaderPlanner {
 
   const ClusterView& view_;
   const SchedulerOptions& options_;
-  std::vector<size_t> counts_;
+  std::vector<size_t> leader_counts_;
   std::vector<std::pair<NodeId, cluster::LeaderTransfer>> transfers_;
 };
 
@@ -460,7 +464,7 @@ size_t InitialReplicaCount(size_t desired, size_t live, size_t total) {
 }
 
 // The error for when no worker can host a new collection.
-Status NoWorkers(const ClusterView& view) {
+Status NoWorkersError(const ClusterView& view) {
   const auto has_node_in_state = [&](cluster::NodeState state) {
     return std::any_of(view.nodes().begin(), view.nodes().end(), [state](const auto& node) {
       return node.info->roles.worker && node.info->state == state;
@@ -505,7 +509,7 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
   const auto worker_count = static_cast<size_t>(std::count_if(
       view.nodes().begin(), view.nodes().end(),
       [](const auto& node) { return node.AcceptsReplicas(/*for_placement=*/false); }));
-  if (worker_count == 0) return NoWorkers(view);
+  if (worker_count == 0) return NoWorkersError(view);
   size_t shard_count = config.shard_count;
   if (shard_count == 0) shard_count = std::min<size_t>(worker_count, kShardCountMax);
   const size_t size =

@@ -15,10 +15,12 @@ namespace vectron::placement {
 
 struct SchedulerOptions {
   size_t replicas_per_worker_max = 4096;
-  // Limits on concurrent membership changes: for repairs, resizing and drains, and for rebalancing.
+  // Limits on concurrent membership changes. `repairs_max` applies to repairs, resizing and drains;
+  // `moves_max` applies to rebalancing.
   size_t repairs_max = 16;
   size_t moves_max = 4;
-  // The limit on concurrently joining replicas per node. Each one copies a shard.
+  // The limit on concurrently joining replicas per node. Each joining replica receives a full copy
+  // of its shard.
   size_t joining_per_node_max = 4;
   size_t transfers_max = 4;  // concurrent leadership transfers
 };
@@ -42,10 +44,11 @@ struct Plan {
   // Sent to each shard's current leader, repeatedly until the transfer completes.
   std::vector<std::pair<NodeId, cluster::LeaderTransfer>> transfers;
   std::vector<BlockedGroup> blocked;
-  std::optional<ReplicaId> placement_leader;  // transferee for the placement group
+  std::optional<ReplicaId> placement_leader;  // new placement leader to transfer to, if any
 };
 
-// Plans a bounded number of steps toward the desired state. Pure. In priority order, it:
+// Plans a bounded number of steps toward the desired state, without side effects. In priority
+// order, it:
 // 1. replaces lost replicas,
 // 2. resizes groups to their replication factor,
 // 3. moves replicas off draining nodes,
@@ -60,7 +63,7 @@ struct Plan {
 Plan MakePlan(const ClusterView& view, const SchedulerOptions& options,
               const std::vector<Pin>& pins = {});
 
-// Chooses the workers for each shard of a new collection. Pure. Each shard gets
+// Chooses the workers for each shard of a new collection, without side effects. Each shard gets
 // `replication_factor` distinct live workers, preferring the fewest shared labels, then the fewest
 // replicas, then the lowest node id. With too few workers it gets an odd number of replicas,
 // because two are no safer than one and fail twice as often.
@@ -77,7 +80,7 @@ StatusOr<std::vector<std::vector<NodeId>>> PlanCollection(const CollectionConfig
                                                           const SchedulerOptions& options);
 
 // The size of a group that should have `desired` replicas when `available_count` nodes can host
-// one. If that is too few, the size is rounded down to an odd number.
+// one. If `available_count` is less than `desired`, it is rounded down to an odd number.
 size_t AchievableSize(size_t desired, size_t available_count);
 
 }  // namespace vectron::placement

@@ -22,9 +22,9 @@ using testing::SimulatedCluster;
 // Node 1 runs only placement; the other nodes are workers.
 class SchedulerTest : public ::testing::Test {
  protected:
-  void SetUp() override { Begin({}); }
+  void SetUp() override { StartCluster({}); }
 
-  void Begin(const SimulatedCluster::Options& options) {
+  void StartCluster(const SimulatedCluster::Options& options) {
     cluster_ = std::make_unique<SimulatedCluster>(options);
     RegisterNode first = testing::Registration(1);
     first.info.roles.worker = false;
@@ -44,7 +44,7 @@ class SchedulerTest : public ::testing::Test {
     for (const cluster::ShardReplica& replica : shard.replicas) nodes.insert(replica.node);
     return nodes;
   }
-  std::map<NodeId, size_t> Load() const {
+  std::map<NodeId, size_t> ReplicaCounts() const {
     std::map<NodeId, size_t> load;
     for (const auto& [name, collection] : cluster_->catalog().collections) {
       for (const cluster::ShardInfo& shard : collection.shards) {
@@ -107,14 +107,14 @@ TEST(LeaderBalance, WaitsForReplicasToCatchUpUnlessPinned) {
 
 TEST_F(SchedulerTest, ShrinkingRightAfterACrashKeepsLiveReplicas) {
   for (const uint32_t factor : {1, 2}) {
-    Begin({});
+    StartCluster({});
     const NodeId dead = AddWorkers(3);
     cluster_->Create(Config("a", 12, 3));
     cluster_->Run(seconds(10));
     cluster_->Kill(dead);
     ASSERT_TRUE(cluster_->RunAdminCommand(cluster::SetReplicationFactor{"a", factor}).ok());
     ExpectSettled();
-    EXPECT_FALSE(Load().contains(dead));
+    EXPECT_FALSE(ReplicaCounts().contains(dead));
     for (const cluster::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
   }
 }
@@ -125,7 +125,7 @@ TEST_F(SchedulerTest, WorkerWithFullDiskGetsNoReplicas) {
   cluster_->Run(seconds(1));
   cluster_->Create(Config("a", 12, 3));
   ExpectSettled();
-  EXPECT_FALSE(Load().contains(full));
+  EXPECT_FALSE(ReplicaCounts().contains(full));
 }
 
 TEST_F(SchedulerTest, LeadersMoveOffAFullDiskOnlyIfAQuorumIsHealthy) {
@@ -177,7 +177,7 @@ TEST_F(SchedulerTest, DeadWorkerIsReplacedOnlyAfterRepairDelay) {
   cluster_->Start(first);
   ExpectSettled();
   EXPECT_TRUE(cluster_->catalog().tombstones.empty());
-  EXPECT_GE(Load()[first], 2u);
+  EXPECT_GE(ReplicaCounts()[first], 2u);
 }
 
 TEST_F(SchedulerTest, WaitsForDeadWorkerWhenThereIsNoReplacement) {
@@ -260,7 +260,7 @@ TEST_F(SchedulerTest, ReplicationFactorCanBeRaisedAndLowered) {
     ASSERT_TRUE(cluster_->RunAdminCommand(cluster::SetReplicationFactor{"a", factor}).ok());
     ExpectSettled();
     for (const cluster::ShardInfo& shard : Shards()) EXPECT_EQ(shard.replicas.size(), factor);
-    for (const auto& [node, count] : Load()) EXPECT_LE(count, factor + 1);
+    for (const auto& [node, count] : ReplicaCounts()) EXPECT_LE(count, factor + 1);
     EXPECT_TRUE(cluster_->catalog().tombstones.empty());
   }
 }
@@ -271,17 +271,17 @@ TEST_F(SchedulerTest, DrainEmptiesNodeOrWaitsForAnotherNode) {
   cluster_->Run(seconds(10));
   ASSERT_TRUE(cluster_->RunAdminCommand(cluster::DrainNode{first}).ok());
   ExpectSettled();
-  EXPECT_EQ(Load()[first], 0u);
+  EXPECT_EQ(ReplicaCounts()[first], 0u);
   const NodeId second(first.value() + 1);
   ASSERT_TRUE(cluster_->RunAdminCommand(cluster::DrainNode{second}).ok());
   ExpectSettled();
-  EXPECT_EQ(Load()[second], 8u) << "three replicas need three nodes";
+  EXPECT_EQ(ReplicaCounts()[second], 8u) << "three replicas need three nodes";
   EXPECT_EQ(BlockedReason(), "cannot move its replica off node 3: no other node can host it");
   for (const cluster::ShardInfo& shard : Shards()) EXPECT_NE(cluster_->LeaderOf(shard.id), second);
   ASSERT_TRUE(cluster_->RunAdminCommand(cluster::UndrainNode{first}).ok());
   ExpectSettled();
-  EXPECT_EQ(Load()[second], 0u);
-  EXPECT_EQ(Load()[first], 8u);
+  EXPECT_EQ(ReplicaCounts()[second], 0u);
+  EXPECT_EQ(ReplicaCounts()[first], 8u);
 }
 
 TEST_F(SchedulerTest, ReplicasSpreadAcrossFailureDomains) {
@@ -303,7 +303,7 @@ TEST_F(SchedulerTest, NewWorkerGetsItsShareWithoutExtraMoves) {
   ExpectSettled();
   const NodeId new_node = AddWorkers(1);
   ExpectSettled();
-  const size_t share = Load()[new_node];
+  const size_t share = ReplicaCounts()[new_node];
   EXPECT_GE(share, 24u);
   EXPECT_LE(share, 31u);
   EXPECT_EQ(cluster_->copy_count(), share) << "no move is wasted";
@@ -365,7 +365,8 @@ TEST_F(SchedulerTest, MoveIsRedirectedWhenTargetDies) {
   EXPECT_EQ(Shards()[0].replicas.size(), 3u);
 }
 
-// This also works for a sole replica, and takes effect as soon as the operator removes the node.
+// Cancelling a move also works for a shard's only replica, and takes effect as soon as the operator
+// removes the node.
 TEST_F(SchedulerTest, RemovingTargetNodeCancelsMove) {
   const NodeId first = AddWorkers(2);
   cluster_->Create(Config("a", 1, 1));
@@ -392,7 +393,7 @@ TEST_F(SchedulerTest, PlacementGroupGrowsToThreeAndReplacesDeadMember) {
   };
   const NodeId first = AddWorkers(1);
   cluster_->Run(seconds(10));
-  EXPECT_EQ(members().size(), 1u) << "two would fail more often than one";
+  EXPECT_EQ(members().size(), 1u) << "two members would lose quorum more often than one";
   AddWorkers(3);
   ExpectSettled();
   EXPECT_EQ(members().size(), 3u);
@@ -408,7 +409,7 @@ TEST_F(SchedulerTest, ConcurrentChangesAreLimited) {
   options.scheduler.repairs_max = 5;
   options.scheduler.moves_max = 2;
   options.scheduler.joining_per_node_max = 2;
-  Begin(options);
+  StartCluster(options);
   const NodeId first = AddWorkers(5);
   cluster_->Create(Config("a", 60, 3));
   cluster_->Run(seconds(10));

@@ -14,7 +14,7 @@ namespace {
 
 using KeyField = std::string ServeConfig::*;
 
-std::string ShowNothing(const ServeConfig&) { return ""; }
+std::string ShowEmptyValue(const ServeConfig&) { return ""; }
 
 Status SetKey(KeyField field, std::string_view key, ServeConfig* config) {
   VECTRON_RETURN_IF_ERROR(ValidateApiKeyText(key));
@@ -30,7 +30,7 @@ Setting KeySetting(std::string_view name, std::string_view help, KeyField field)
           .help = help,
           .parse = [field](std::string_view value,
                            ServeConfig* config) { return SetKey(field, value, config); },
-          .show = ShowNothing};
+          .show = ShowEmptyValue};
 }
 
 Setting KeyFileSetting(std::string_view name, std::string_view help, KeyField field) {
@@ -39,12 +39,12 @@ Setting KeyFileSetting(std::string_view name, std::string_view help, KeyField fi
           .help = help,
           .parse = [field](std::string_view path, ServeConfig* config) -> Status {
             StatusOr<std::optional<std::string>> text = ReadWholeFile(std::string(path));
-            // The path is not quoted, in case it is the key itself.
+            // The error omits the path, in case the key itself was passed by mistake.
             if (!text.ok() || !text->has_value()) return InvalidArgument("cannot read the file");
             absl::StripAsciiWhitespace(&**text);
             return SetKey(field, **text, config);
           },
-          .show = ShowNothing};
+          .show = ShowEmptyValue};
 }
 
 }  // namespace
@@ -82,7 +82,7 @@ std::vector<Setting> AccessSettings() {
              config->audit_log = path;
              return OkStatus();
            },
-       .show = ShowNothing},
+       .show = ShowEmptyValue},
   };
 }
 

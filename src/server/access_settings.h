@@ -8,7 +8,8 @@
 
 namespace vectron::server {
 
-// Returns INVALID_ARGUMENT unless `key` can be sent in a header. The message never quotes it.
+// Returns INVALID_ARGUMENT unless `key` can be sent in an HTTP header. The error message never
+// contains the key.
 Status ValidateApiKeyText(std::string_view key);
 
 // The settings for API keys and the audit log.

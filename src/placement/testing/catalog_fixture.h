@@ -32,7 +32,7 @@ inline std::vector<cluster::NodeInfo> InitialMembers(uint64_t count) {
   return initial_members;
 }
 
-// The registration of a node that knows only its store id.
+// The registration of a node that has a store id but no node id yet.
 inline RegisterNode Registration(uint64_t store, std::string address = "",
                                  cluster::Labels labels = {}) {
   RegisterNode command;

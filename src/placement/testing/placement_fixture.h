@@ -129,9 +129,9 @@ class PlacementFixture : public ::testing::Test {
       placement_->ChangeCluster(change, DeadlineAfter(std::chrono::seconds(10)), std::move(done));
     });
   }
-  // Runs `call` while node 1 commits every fence.
+  // Runs `call` while node 1 sends heartbeats that report every fence as committed.
   template <typename Call>
-  auto WithFences(Call call) {
+  auto WhileConfirmingFences(Call call) {
     std::packaged_task task(call);
     auto result = task.get_future();
     Thread caller("caller", ThreadPriority::kNormal, [&] { task(); });

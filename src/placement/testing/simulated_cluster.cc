@@ -111,7 +111,7 @@ void SimulatedCluster::Step() {
   for (auto& [id, node] : nodes_) {
     if (!node.up) continue;
     if (node.map == nullptr || random_.Below(3) != 0) node.map = map;
-    FollowMap(id, &node);
+    ApplyClusterMap(id, &node);
   }
   for (const auto& [name, collection] : catalog_.collections) {
     for (const cluster::ShardInfo& shard : collection.shards) {
@@ -128,7 +128,7 @@ void SimulatedCluster::Step() {
 }
 
 // Creates the replicas that the map assigns to the node and deletes those with a tombstone.
-void SimulatedCluster::FollowMap(NodeId id, Node* node) {
+void SimulatedCluster::ApplyClusterMap(NodeId id, Node* node) {
   node->destroyed.clear();
   for (const auto& [name, collection] : node->map->collections) {
     for (const cluster::ShardInfo& shard : collection.shards) ApplyUnsafeRecovery(shard);
@@ -181,14 +181,14 @@ bool SimulatedCluster::IsServing(GroupId group, ReplicaId replica, NodeId id) co
   return node.up && !node.corrupt.contains(group) && node.replicas.contains({group, replica});
 }
 
-size_t SimulatedCluster::LiveVoters(GroupId id, const GroupState& group) const {
+size_t SimulatedCluster::LiveVoterCount(GroupId id, const GroupState& group) const {
   return static_cast<size_t>(
       std::count_if(group.voters.begin(), group.voters.end(),
                     [&](const auto& voter) { return IsServing(id, voter.first, voter.second); }));
 }
 
 void SimulatedCluster::StepGroup(GroupId id, GroupState* group) {
-  const bool has_majority = 2 * LiveVoters(id, *group) > group->voters.size();
+  const bool has_majority = 2 * LiveVoterCount(id, *group) > group->voters.size();
   const auto leader =
       group->leader.has_value() ? group->voters.find(*group->leader) : group->voters.end();
   const bool is_leader =
@@ -196,14 +196,14 @@ void SimulatedCluster::StepGroup(GroupId id, GroupState* group) {
   if (is_leader) return ChangeMembers(id, group);
   group->leader.reset();
   group->copied.clear();
-  if (!has_majority || ++group->leaderless < kElectionSteps) return;
+  if (!has_majority || ++group->leaderless_steps < kElectionSteps) return;
   std::vector<ReplicaId> candidates;
   for (const auto& [replica, node] : group->voters) {
     if (IsServing(id, replica, node)) candidates.push_back(replica);
   }
   group->leader = candidates[random_.Below(candidates.size())];
   group->term = Term(group->term.value() + 1);
-  group->leaderless = 0;
+  group->leaderless_steps = 0;
   group->conf_version = std::max<uint64_t>(group->conf_version, 1);
 }
 
@@ -233,14 +233,14 @@ void SimulatedCluster::ChangeMembers(GroupId id, GroupState* group) {
   }
   GroupState next = *group;
   next.voters = desired;
-  if (!all_ready || 2 * LiveVoters(id, next) <= desired.size()) return;
+  if (!all_ready || 2 * LiveVoterCount(id, next) <= desired.size()) return;
   if (!desired.contains(*group->leader)) {
     // Transfer leadership first; the next leader continues the change.
     group->leader.reset();
     for (const auto& [replica, node] : group->voters) {
       if (desired.contains(replica) && IsServing(id, replica, node)) group->leader = replica;
     }
-    // No old member remains, so a new one leads from this change on.
+    // If no old member remains, a new member becomes the leader when the change takes effect.
     if (!group->leader.has_value()) {
       next.leader = desired.begin()->first;
       next.term = Term(group->term.value() + 1);
@@ -249,8 +249,8 @@ void SimulatedCluster::ChangeMembers(GroupId id, GroupState* group) {
       return;
     }
   }
-  const size_t before = LiveVoters(id, *group);
-  const size_t after = LiveVoters(id, next);
+  const size_t before = LiveVoterCount(id, *group);
+  const size_t after = LiveVoterCount(id, next);
   if (after < std::min(before, desired_size)) {
     RecordViolation(
         fmt::format("group {} goes from {} to {} live members", id.value(), before, after));
@@ -262,7 +262,7 @@ void SimulatedCluster::ChangeMembers(GroupId id, GroupState* group) {
 
 void SimulatedCluster::SendHeartbeat(NodeId id, const Node& node) {
   if (catalog_.nodes.at(id).state == cluster::NodeState::kRemoved) return;
-  cluster::HeartbeatRequest request{id, node.map->version, {}, node.destroyed, node.is_full};
+  cluster::HeartbeatRequest request{id, node.map->version, {}, node.destroyed, node.is_disk_full};
   for (const auto& [group, replica] : node.replicas) {
     cluster::ReplicaReport& report = request.replicas.emplace_back();
     report.shard = ShardId(group.value());

@@ -42,7 +42,7 @@ class SimulatedCluster {
   // Wipes the node and registers a new one at the same address. Returns nullopt if the old node has
   // not timed out yet.
   std::optional<NodeId> Wipe(NodeId node);
-  void FillDisk(NodeId node) { nodes_.at(node).is_full = true; }
+  void FillDisk(NodeId node) { nodes_.at(node).is_disk_full = true; }
   void Corrupt(NodeId node, ShardId shard) { nodes_.at(node).corrupt.insert(GroupOf(shard)); }
 
   CommandResult Apply(decltype(Command::body) body);
@@ -69,7 +69,7 @@ class SimulatedCluster {
  private:
   struct Node {
     bool up = true;
-    bool is_full = false;
+    bool is_disk_full = false;
     std::string address;
     std::set<std::pair<GroupId, ReplicaId>> replicas;  // on disk
     std::set<GroupId> corrupt;
@@ -82,16 +82,16 @@ class SimulatedCluster {
     std::optional<ReplicaId> leader;
     Term term;
     uint64_t conf_version = 0;
-    int leaderless = 0;  // steps without a leader
+    int leaderless_steps = 0;
   };
 
   void Step();
-  void FollowMap(NodeId id, Node* node);
+  void ApplyClusterMap(NodeId id, Node* node);
   void ApplyUnsafeRecovery(const cluster::ShardInfo& shard);
   void StepGroup(GroupId id, GroupState* group);
   void ChangeMembers(GroupId id, GroupState* group);
   bool IsServing(GroupId group, ReplicaId replica, NodeId node) const;
-  size_t LiveVoters(GroupId id, const GroupState& group) const;
+  size_t LiveVoterCount(GroupId id, const GroupState& group) const;
   void SendHeartbeat(NodeId id, const Node& node);
   void Schedule();
   void RecordViolation(const std::string& what);

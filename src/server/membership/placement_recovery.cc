@@ -21,11 +21,11 @@ namespace vectron::server {
 namespace {
 
 constexpr std::chrono::seconds kStartupPollTimeout{1};
-constexpr std::chrono::seconds kSurveyCallTimeout{2};
-constexpr std::chrono::milliseconds kSurveyRetryDelay{200};
+constexpr std::chrono::seconds kPeerCallTimeout{2};
+constexpr std::chrono::milliseconds kCollectMapsRetryDelay{200};
 // Time limit for collecting the other nodes' cluster maps. It is long enough for a node that has
 // just started to fall back to its cached map.
-constexpr std::chrono::seconds kSurveyTimeMax{15};
+constexpr std::chrono::seconds kCollectMapsTimeout{15};
 
 // Invokes call(node, deadline, done) for all nodes in parallel, and returns the successful
 // responses.
@@ -59,9 +59,9 @@ std::map<NodeId, cluster::ClusterMapPtr> FetchMaps(const std::vector<cluster::No
 }
 
 void KeepNewer(const cluster::ClusterMapPtr& map, const Identity& identity,
-               cluster::ClusterMapPtr* newest) {
+               cluster::ClusterMapPtr* newest_map) {
   if (map == nullptr || map->cluster_id != OriginOf(identity.cluster_id)) return;
-  if (*newest == nullptr || map->version > (*newest)->version) *newest = map;
+  if (*newest_map == nullptr || map->version > (*newest_map)->version) *newest_map = map;
 }
 
 bool IsMarkedRemoved(const cluster::ClusterMap& map, NodeId node) {
@@ -70,43 +70,43 @@ bool IsMarkedRemoved(const cluster::ClusterMap& map, NodeId node) {
   });
 }
 
-bool AreLostNodesRemoved(const placement::RecoveryInput& survey) {
-  return std::all_of(survey.lost.begin(), survey.lost.end(),
-                     [&](NodeId node) { return IsMarkedRemoved(*survey.newest, node); });
+bool AreLostNodesRemoved(const placement::RecoveryInput& input) {
+  return std::all_of(input.lost.begin(), input.lost.end(),
+                     [&](NodeId node) { return IsMarkedRemoved(*input.newest_map, node); });
 }
 
 // A recovering node serves no map, so two nodes that recover at once both fail this step.
 void CollectPeerMaps(const Identity& identity, cluster::PeerChannels* channels,
-                     placement::RecoveryInput* survey) {
-  const Deadline deadline = SystemClock().Now() + kSurveyTimeMax;
-  while (!AreLostNodesRemoved(*survey) && SystemClock().Now() < deadline) {
-    const std::vector<cluster::NodeInfo> nodes = placement::NodesWithoutResponse(*survey);
+                     placement::RecoveryInput* input) {
+  const Deadline deadline = SystemClock().Now() + kCollectMapsTimeout;
+  while (!AreLostNodesRemoved(*input) && SystemClock().Now() < deadline) {
+    const std::vector<cluster::NodeInfo> nodes = placement::NodesWithoutResponse(*input);
     if (nodes.empty()) return;
-    const auto maps = FetchMaps(nodes, 0, kSurveyCallTimeout, channels);
+    const auto maps = FetchMaps(nodes, 0, kPeerCallTimeout, channels);
     for (const auto& [node, map] : maps) {
-      survey->responded.insert(node);
-      KeepNewer(map, identity, &survey->newest);
+      input->responded.insert(node);
+      KeepNewer(map, identity, &input->newest_map);
     }
-    if (maps.empty()) SleepUntil(SystemClock().Now() + kSurveyRetryDelay);
+    if (maps.empty()) SleepUntil(SystemClock().Now() + kCollectMapsRetryDelay);
   }
 }
 
-void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoveryInput* survey) {
-  std::vector<cluster::NodeInfo> nodes = survey->newest->nodes;
-  std::erase_if(nodes, [&](const auto& info) { return !survey->lost.contains(info.node); });
+void ProbeLostNodes(cluster::PeerChannels* channels, placement::RecoveryInput* input) {
+  std::vector<cluster::NodeInfo> nodes = input->newest_map->nodes;
+  std::erase_if(nodes, [&](const auto& info) { return !input->lost.contains(info.node); });
   const auto hellos = CallNodes<cluster::ProcessHello>(
-      nodes, kSurveyCallTimeout, [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
+      nodes, kPeerCallTimeout, [&](const cluster::NodeInfo& node, Deadline deadline, auto done) {
         cluster::FetchHello(channels, node.addresses.internal, deadline, std::move(done),
                             {.store = node.store});
       });
-  for (const auto& [node, hello] : hellos) survey->running.insert(node);
+  for (const auto& [node, hello] : hellos) input->running.insert(node);
 }
 
 // Returns INVALID_ARGUMENT if the placement group still serves GetMap. Other nodes relay the call,
 // so it also detects a quorum that only this node cannot reach.
 Status CheckPlacementIsDown(cluster::PlacementApi* api) {
   const auto map = SyncCall<cluster::ClusterMapPtr>(
-      [api](auto done) { api->GetMap(SystemClock().Now() + kSurveyCallTimeout, std::move(done)); });
+      [api](auto done) { api->GetMap(SystemClock().Now() + kPeerCallTimeout, std::move(done)); });
   if (!map.ok()) return OkStatus();
   return InvalidArgument("the placement group has a quorum: there is nothing to recover");
 }
@@ -124,14 +124,15 @@ Status RecordPlacementReplica(const std::string& data_dir, ReplicaId replica, Id
   return SaveIdentity(data_dir, *identity);
 }
 
-// Fills in the survey fields that come from the local data directory.
-Status SurveyLocalState(const std::string& data_dir, const cluster::ClusterMapPtr& checkpointed,
-                        const Identity& identity, placement::RecoveryInput* survey) {
-  survey->survivor = {identity.placement_replica, identity.node};
-  if (checkpointed != nullptr) survey->checkpoint_version = checkpointed->version;
-  KeepNewer(checkpointed, identity, &survey->newest);
-  KeepNewer(LoadCachedMap(data_dir), identity, &survey->newest);
-  if (survey->newest != nullptr) return OkStatus();
+// Fills in the input fields that come from the local data directory.
+Status ReadLocalRecoveryInput(const std::string& data_dir,
+                              const cluster::ClusterMapPtr& checkpointed, const Identity& identity,
+                              placement::RecoveryInput* input) {
+  input->survivor = {identity.placement_replica, identity.node};
+  if (checkpointed != nullptr) input->checkpoint_version = checkpointed->version;
+  KeepNewer(checkpointed, identity, &input->newest_map);
+  KeepNewer(LoadCachedMap(data_dir), identity, &input->newest_map);
+  if (input->newest_map != nullptr) return OkStatus();
   return InvalidArgument(
       "this node has saved no cluster map: start it without --recover-placement, stop it with "
       "SIGTERM, and try again");
@@ -158,20 +159,20 @@ Status MaybeRecoverPlacement(const ServeConfig& config, placement::PlacementOpti
       return RecordPlacementReplica(config.data_dir, replica_in_log, identity);
     }
   }
-  placement::RecoveryInput survey;
-  survey.lost.insert(config.lost_nodes.begin(), config.lost_nodes.end());
-  VECTRON_RETURN_IF_ERROR(SurveyLocalState(config.data_dir, checkpointed, *identity, &survey));
-  CollectPeerMaps(*identity, network->channels(), &survey);
-  if (AreLostNodesRemoved(survey)) {
+  placement::RecoveryInput input;
+  input.lost.insert(config.lost_nodes.begin(), config.lost_nodes.end());
+  VECTRON_RETURN_IF_ERROR(ReadLocalRecoveryInput(config.data_dir, checkpointed, *identity, &input));
+  CollectPeerMaps(*identity, network->channels(), &input);
+  if (AreLostNodesRemoved(input)) {
     VECTRON_LOG_WARN("ignoring --recover-placement: the lost nodes have already been removed");
     return OkStatus();
   }
-  ProbeLostNodes(network->channels(), &survey);
-  VECTRON_ASSIGN_OR_RETURN(placement::RecoverPlacement command, placement::PlanRecovery(survey));
+  ProbeLostNodes(network->channels(), &input);
+  VECTRON_ASSIGN_OR_RETURN(placement::RecoverPlacement command, placement::PlanRecovery(input));
   if (replica_in_log == ReplicaId())
     return InvalidArgument("this node has no log of the placement group");
   VECTRON_RETURN_IF_ERROR(CheckPlacementIsDown(network->placement()));
-  const std::string description = placement::DescribeRecovery(survey);
+  const std::string description = placement::DescribeRecovery(input);
   if (!config.accept_data_loss) {
     return InvalidArgument(
         fmt::format("nothing was changed. With --accept-data-loss, {}", description));
