@@ -20,7 +20,7 @@ constexpr std::string_view kManifestMagic = "VTRNIDXM";
 constexpr uint32_t kManifestFormat = 1;
 constexpr std::string_view kTemporaryName = "unfinished";
 
-std::optional<LogIndex> ParseName(const std::string& name) {
+std::optional<LogIndex> ParseCheckpointName(const std::string& name) {
   uint64_t applied = 0;
   const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), applied);
   if (error != std::errc() || end != name.data() + name.size()) return std::nullopt;
@@ -40,9 +40,9 @@ StatusOr<vectron::internal::IndexManifest> ReadManifest(const std::string& dir) 
   return manifest;
 }
 
-StatusOr<std::unique_ptr<PointIndex>> LoadFrom(const std::string& dir, LogIndex applied,
-                                               const Schema& schema, ReadEpochs* epochs,
-                                               const IndexResources& resources) {
+StatusOr<std::unique_ptr<PointIndex>> LoadCheckpointDir(const std::string& dir, LogIndex applied,
+                                                        const Schema& schema, ReadEpochs* epochs,
+                                                        const IndexResources& resources) {
   VECTRON_ASSIGN_OR_RETURN(const auto manifest, ReadManifest(dir));
   if (manifest.applied() != applied.value()) {
     return Corruption(
@@ -74,7 +74,7 @@ StatusOr<std::vector<LogIndex>> IndexCheckpoints::List() {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<std::string> names, storage::ListDirectory(dir_));
   std::vector<LogIndex> found;
   for (const std::string& name : names) {
-    const std::optional<LogIndex> applied = ParseName(name);
+    const std::optional<LogIndex> applied = ParseCheckpointName(name);
     if (applied.has_value()) {
       found.push_back(*applied);
     } else {
@@ -95,7 +95,7 @@ StatusOr<std::optional<IndexCheckpoints::Loaded>> IndexCheckpoints::Load(
       VECTRON_LOG_WARN("ignoring checkpoint {}: it is newer than the store", dir);
       continue;
     }
-    auto index = LoadFrom(dir, applied, schema, epochs, resources);
+    auto index = LoadCheckpointDir(dir, applied, schema, epochs, resources);
     if (index.ok()) return std::optional<Loaded>({*std::move(index), applied});
     VECTRON_LOG_WARN("ignoring checkpoint {}: {}", dir, index.status().ToString());
   }

@@ -33,7 +33,8 @@ class IndexCheckpoints {
   Status Write(const PointIndex& index, const PointIndex::Snapshot& snapshot, LogIndex applied,
                uint64_t bytes_per_second_max);
 
-  // Relabels the checkpoint at `from` as `applied`. The index must not have changed in between.
+  // Moves the checkpoint at log index `from` to log index `applied`, by hard-linking its files and
+  // writing a new manifest. The vector index must not have changed in between.
   Status Advance(LogIndex from, LogIndex applied);
 
   // Returns the total size of the files of the checkpoint at `applied`.

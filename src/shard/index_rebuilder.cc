@@ -14,12 +14,14 @@
 namespace vectron::shard {
 namespace {
 
-// Bounds one background task, so that the shard's checkpoints are not held up.
+// Maximum duration of one background rebuild task, so that it does not delay the shard's
+// checkpoints.
 constexpr std::chrono::milliseconds kRebuildSlice{500};
 // Lets a waiting write take the apply mutex between batches.
 constexpr std::chrono::microseconds kRebuildPause{200};
-constexpr size_t kRebuildBatchCount = 128;
-// Under constant writes, the new index always has a few unindexed vectors.
+constexpr size_t kRebuildBatchSize = 128;
+// Searches switch to the new index once it has at most this many unindexed vectors. Under constant
+// writes, the number never reaches 0.
 constexpr uint64_t kRebuildBacklogMax = 1'000;
 
 // Returns the settings that vector `number` must be rebuilt with, if any.
@@ -34,13 +36,13 @@ std::optional<VectorConfig> RebuildTarget(const Schema& schema, size_t number,
 }
 
 // Returns the number of the first vector that must be rebuilt, or schema.size().
-size_t FirstOutdated(const Schema& schema, const std::vector<VectorConfig>& desired) {
+size_t FirstOutdatedVector(const Schema& schema, const std::vector<VectorConfig>& desired) {
   size_t number = 0;
   while (number < schema.size() && !RebuildTarget(schema, number, desired).has_value()) ++number;
   return number;
 }
 
-// Copies the next stored vectors into the second index. Requires the apply mutex.
+// Copies the next batch of stored vectors into the new index. Requires the apply mutex.
 Status CopyRebuildBatch(ShardState& state, size_t number) {
   storage::IterateOptions options;
   options.read.fill_cache = false;
@@ -48,7 +50,7 @@ Status CopyRebuildBatch(ShardState& state, size_t number) {
   options.upper = VectorKey(number + 1, "");
   const auto it = state.store->database().NewIterator(Store::kVectors, std::move(options));
   it->SeekToFirst();
-  for (size_t count = 0; it->Valid() && count < kRebuildBatchCount; it->Next(), ++count) {
+  for (size_t count = 0; it->Valid() && count < kRebuildBatchSize; it->Next(), ++count) {
     VECTRON_ASSIGN_OR_RETURN(const PointId id, PointId::FromKey(it->key().substr(1)));
     VECTRON_ASSIGN_OR_RETURN(const NamedVector vector,
                              DecodeVector(state.store->schema().vector(number), it->value()));
@@ -65,7 +67,7 @@ Status CopyRebuildBatch(ShardState& state, size_t number) {
 void IndexRebuilder::Sync(const std::vector<VectorConfig>& desired) {
   const std::shared_ptr<ShardState> state = states_.Shared();
   const Schema& schema = state->store->schema();
-  if (FirstOutdated(schema, desired) == schema.size() &&
+  if (FirstOutdatedVector(schema, desired) == schema.size() &&
       !state->index->rebuild_progress().has_value()) {
     return;
   }
@@ -116,7 +118,7 @@ StatusOr<IndexRebuilder::Step> IndexRebuilder::Advance(const std::vector<VectorC
   const std::shared_ptr<ShardState> state = states_.Shared();
   if (!state->failure.ok() || !state->CheckServeable().ok()) return Step::kWaiting;
   const Schema& schema = state->store->schema();
-  const size_t number = FirstOutdated(schema, desired);
+  const size_t number = FirstOutdatedVector(schema, desired);
   if (number == schema.size()) {
     state->index->CancelRebuild();  // the settings were changed back
     return Step::kWaiting;
@@ -149,12 +151,12 @@ Status IndexRebuilder::Begin(ShardState& state, size_t number, const VectorConfi
   state.index->CancelRebuild();
   if (environment_.memory != nullptr) {
     // Per vector: the values, the codes, the links of layer 0, and the label and id table entry.
-    const uint64_t bytes_each =
+    const uint64_t bytes_per_vector =
         (config.on_disk ? 0 : config.dimension * sizeof(float)) +
         index::CodeBytes(config.quantization, config.metric, config.dimension) +
         2 * config.hnsw.m * sizeof(index::Slot) + 32;
     VECTRON_RETURN_IF_ERROR(
-        environment_.memory->CheckGrowth(state.index->Stats(number).live_count * bytes_each));
+        environment_.memory->CheckGrowth(state.index->Stats(number).live_count * bytes_per_vector));
   }
   state.rebuild_cursor = VectorKey(number, "");
   return state.index->BeginRebuild(number, config, {&state.store->database(), environment_.memory});

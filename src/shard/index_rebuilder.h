@@ -14,11 +14,12 @@
 namespace vectron::shard {
 
 // Rebuilds the vector indexes whose settings differ from the collection's, one at a time (ADR 67).
-// It copies the stored vectors into a second index, which also receives all writes, and switches
-// once the index threads have linked it. Searches use the old index until then.
+// It copies the stored vectors into a second index, which also receives all writes, and switches to
+// it once the index threads have built its graph. Searches use the old index until then.
 //
 // A rebuild is local to the replica and changes no replicated state. It starts only if both indexes
-// fit in memory, and it starts over after a restart, an error or a change of vectors.
+// fit in memory, and it starts over after a restart, an error, or the addition or removal of a
+// named vector.
 //
 // Thread-safe. It holds the apply mutex for one small batch at a time.
 class IndexRebuilder {

@@ -27,15 +27,15 @@ void KeyPool::AddChunk() {
 }
 
 uint64_t KeyPool::Allocate(size_t units) {
-  if (freeze_count_.load(std::memory_order_acquire) == 0 && !free_[units].empty()) {
-    const uint64_t unit = free_[units].back();
-    free_[units].pop_back();
+  if (freeze_count_.load(std::memory_order_acquire) == 0 && !free_lists_[units].empty()) {
+    const uint64_t unit = free_lists_[units].back();
+    free_lists_[units].pop_back();
     return unit;
   }
-  const size_t left = kChunkUnits - next_unit_ % kChunkUnits;
-  uint64_t unit = left < units ? next_unit_ + left : next_unit_;
+  const size_t units_left = kChunkUnits - next_unit_ % kChunkUnits;
+  uint64_t unit = units_left < units ? next_unit_ + units_left : next_unit_;
   if (unit / kChunkUnits >= chunk_count_) {
-    if (chunk_count_ == kChunkCountMax) return kPooled;
+    if (chunk_count_ == kChunkCountMax) return kPooledBit;
     AddChunk();
   }
   next_unit_ = unit + units;
@@ -46,7 +46,7 @@ StatusOr<uint64_t> KeyPool::Add(const PointId& id) {
   VECTRON_CHECK(IsPooled(id));
   const std::string key = id.Key();
   const uint64_t unit = Allocate(UnitsOf(key.size()));
-  if (unit == kPooled) {
+  if (unit == kPooledBit) {
     return MakeError(Reason::kLimitExceeded,
                      "the shard has reached its limit on the total size of point ids");
   }
@@ -54,11 +54,11 @@ StatusOr<uint64_t> KeyPool::Add(const PointId& id) {
   const auto length = static_cast<uint16_t>(key.size());
   std::memcpy(entry, &length, sizeof(length));
   std::memcpy(entry + kHeaderBytes, key.data(), key.size());
-  return kPooled | unit;
+  return kPooledBit | unit;
 }
 
 std::string_view KeyPool::Key(uint64_t label) const {
-  const char* entry = At(label & ~kPooled);
+  const char* entry = At(label & ~kPooledBit);
   uint16_t length = 0;
   std::memcpy(&length, entry, sizeof(length));
   return {entry + kHeaderBytes, length};
@@ -73,13 +73,13 @@ PointId KeyPool::Resolve(uint64_t label) const {
 
 void KeyPool::Retire(uint64_t label, uint64_t epoch) {
   VECTRON_CHECK(IsPooledLabel(label));
-  retired_.push_back({label & ~kPooled, epoch});
+  retired_.push_back({label & ~kPooledBit, epoch});
 }
 
 void KeyPool::Reclaim(uint64_t epoch) {
   while (!retired_.empty() && retired_.front().epoch + 2 <= epoch) {
     const uint64_t unit = retired_.front().unit;
-    free_[UnitsOf(Key(kPooled | unit).size())].push_back(unit);
+    free_lists_[UnitsOf(Key(kPooledBit | unit).size())].push_back(unit);
     retired_.pop_front();
   }
 }
@@ -89,11 +89,11 @@ uint64_t KeyPool::Freeze() {
   return next_unit_;
 }
 
-std::string KeyPool::Serialize(uint64_t frozen) const {
+std::string KeyPool::Serialize(uint64_t frozen_unit_count) const {
   std::string out;
-  out.reserve(frozen * kUnitBytes);
-  for (uint64_t unit = 0; unit < frozen; unit += kChunkUnits) {
-    const uint64_t count = std::min<uint64_t>(kChunkUnits, frozen - unit);
+  out.reserve(frozen_unit_count * kUnitBytes);
+  for (uint64_t unit = 0; unit < frozen_unit_count; unit += kChunkUnits) {
+    const uint64_t count = std::min<uint64_t>(kChunkUnits, frozen_unit_count - unit);
     out.append(At(unit), count * kUnitBytes);
   }
   return out;
@@ -117,17 +117,17 @@ Status KeyPool::Load(std::string_view serialized, std::vector<uint64_t> used_lab
   used_labels.erase(std::unique(used_labels.begin(), used_labels.end()), used_labels.end());
   auto used = used_labels.begin();
   for (uint64_t unit = 0; unit < unit_count;) {
-    const size_t length = Key(kPooled | unit).size();
+    const size_t length = Key(kPooledBit | unit).size();
     const size_t units = length == 0 ? kChunkUnits - unit % kChunkUnits : UnitsOf(length);
     if (units > kChunkUnits - unit % kChunkUnits || length > kPointIdBytesMax + 1 ||
         (length > 0 && unit + units > unit_count)) {
       return Corruption("id pool in index checkpoint is malformed");
     }
-    if (length > 0 && used != used_labels.end() && *used == (kPooled | unit)) {
+    if (length > 0 && used != used_labels.end() && *used == (kPooledBit | unit)) {
       VECTRON_RETURN_IF_ERROR(PointId::FromKey(Key(*used)).status());
       ++used;
     } else if (length > 0) {
-      free_[units].push_back(unit);
+      free_lists_[units].push_back(unit);
     }
     unit += units;
   }

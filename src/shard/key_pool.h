@@ -29,8 +29,8 @@ class KeyPool {
   KeyPool& operator=(const KeyPool&) = delete;
 
   // Returns true if the id needs a label from Add. Otherwise its number is its label.
-  static bool IsPooled(const PointId& id) { return !id.is_number() || id.number() >= kPooled; }
-  static bool IsPooledLabel(uint64_t label) { return label >= kPooled; }
+  static bool IsPooled(const PointId& id) { return !id.is_number() || id.number() >= kPooledBit; }
+  static bool IsPooledLabel(uint64_t label) { return label >= kPooledBit; }
 
   // Returns a new label for an id that IsPooled, or LIMIT_EXCEEDED if the pool is full.
   StatusOr<uint64_t> Add(const PointId& id);
@@ -46,9 +46,10 @@ class KeyPool {
   std::string_view Key(uint64_t label) const;
 
   // Checkpoint support. Between Freeze and Thaw, entries that existed at Freeze (used or free) are
-  // not modified, so Serialize returns the pool as of Freeze. Freezes may overlap.
+  // not modified, so Serialize returns the pool as of Freeze. Freezes may overlap. Freeze returns
+  // the pool's size in units, to be passed to Serialize.
   uint64_t Freeze();
-  std::string Serialize(uint64_t frozen) const;
+  std::string Serialize(uint64_t frozen_unit_count) const;
   // May be called from any thread.
   void Thaw() { freeze_count_.fetch_sub(1, std::memory_order_release); }
   // Loads the output of Serialize into an empty pool. Entries not in `used_labels` become free.
@@ -59,7 +60,7 @@ class KeyPool {
 
  private:
   // If the top bit of a label is set, the remaining bits are a position in units.
-  static constexpr uint64_t kPooled = uint64_t{1} << 63;
+  static constexpr uint64_t kPooledBit = uint64_t{1} << 63;
   static constexpr size_t kUnitBytes = 16;
   static constexpr size_t kChunkBytes = 256 << 10;
   static constexpr size_t kChunkUnits = kChunkBytes / kUnitBytes;
@@ -73,14 +74,15 @@ class KeyPool {
     uint64_t unit;
     uint64_t epoch;
   };
-  // Neither the chunks nor this directory ever move. It is allocated with the first chunk.
+  // The table of chunk pointers, allocated with the first chunk. Neither it nor the chunks ever
+  // move.
   using Directory = std::array<std::atomic<char*>, kChunkCountMax>;
 
   static size_t UnitsOf(size_t key_bytes) {
     return (kHeaderBytes + key_bytes + kUnitBytes - 1) / kUnitBytes;
   }
   char* At(uint64_t unit) const;
-  // Allocates `units` contiguous units within one chunk. Returns kPooled if the pool is full.
+  // Allocates `units` contiguous units within one chunk. Returns kPooledBit if the pool is full.
   uint64_t Allocate(size_t units);
   void AddChunk();
 
@@ -88,8 +90,9 @@ class KeyPool {
   std::atomic<size_t> chunk_count_{0};
   uint64_t next_unit_ = 0;  // First unit that has never been allocated.
   std::atomic<int> freeze_count_{0};
-  std::array<std::vector<uint64_t>, kEntryUnitsMax + 1> free_;  // Free lists, by size in units.
-  std::deque<Retired> retired_;                                 // oldest first
+  std::array<std::vector<uint64_t>, kEntryUnitsMax + 1>
+      free_lists_;               // Free lists, by size in units.
+  std::deque<Retired> retired_;  // oldest first
 };
 
 }  // namespace vectron::shard

@@ -28,7 +28,7 @@ index::IndexOptions IndexOptionsOf(const VectorConfig& config,
   options.dimension = config.dimension;
   options.metric = config.metric;
   options.quantization = config.quantization;
-  // Without codes, every step of a graph search would read from the store.
+  // Without quantized codes in memory, every step of a graph search would read from the store.
   if (config.on_disk && config.quantization == Quantization::kNone) {
     options.quantization = Quantization::kSq8;
   }
@@ -94,7 +94,7 @@ class DenseNamedIndex final : public NamedIndexAdapter<VectorIndex> {
     VECTRON_ASSIGN_OR_RETURN(const float distance, index_->Distance(query.values, vector.values));
     return std::optional(index::ScoreOf(index_->options().metric, distance));
   }
-  bool Holds(Slot slot, VectorView vector) const override {
+  bool HoldsVector(Slot slot, VectorView vector) const override {
     const StatusOr<std::vector<float>> stored = index_->GetVector(slot);
     return stored.ok() && SameBits(*stored, vector.values);
   }
@@ -153,7 +153,7 @@ class SparseNamedIndex final : public NamedIndexAdapter<SparseIndex> {
   StatusOr<std::optional<float>> Score(VectorView query, VectorView vector) const override {
     return index::SparseProduct(TermsOf(query), TermsOf(vector));
   }
-  bool Holds(Slot slot, VectorView vector) const override {
+  bool HoldsVector(Slot slot, VectorView vector) const override {
     const StatusOr<std::vector<TermWeight>> stored = index_->GetVector(slot);
     if (!stored.ok() || stored->size() != vector.indices.size()) return false;
     std::vector<float> weights;
@@ -200,7 +200,7 @@ class MultiNamedIndex final : public NamedIndexAdapter<MultiIndex> {
     return std::optional(
         index::ScoreOf(index_->options().metric, index_->Distance(query.values, vector.values)));
   }
-  bool Holds(Slot slot, VectorView vector) const override {
+  bool HoldsVector(Slot slot, VectorView vector) const override {
     const StatusOr<std::vector<float>> stored = index_->GetVectors(slot);
     return stored.ok() && SameBits(*stored, vector.values);
   }

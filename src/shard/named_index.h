@@ -38,7 +38,7 @@ class NamedIndex {
   using Snapshot = index::VectorIndex::Snapshot;
   struct Resources {
     MemoryLimit* memory = nullptr;  // Must outlive the index. Null means unlimited.
-    // For a dense vector that is on disk. See index::IndexOptions.
+    // Provides the full-precision values of a dense `on_disk` vector. See index::IndexOptions.
     std::shared_ptr<const index::VectorSource> vector_source;
   };
 
@@ -52,7 +52,7 @@ class NamedIndex {
 
   // --- apply thread ---
 
-  // See VectorIndex. These two are needed only with a vector source.
+  // See VectorIndex. FinishLoad and FingerprintOf are needed only with a vector source.
   virtual void FinishLoad() {}
   virtual uint64_t FingerprintOf(index::Slot) const { return 0; }
   virtual StatusOr<index::Slot> Put(VectorView vector, uint64_t label) = 0;
@@ -71,9 +71,9 @@ class NamedIndex {
   // Returns the score that a search would give `vector`, or nullopt if it would not match.
   virtual StatusOr<std::optional<float>> Score(VectorView query, VectorView vector) const = 0;
   // Returns true if the slot is live and holds a bitwise copy of `vector`.
-  virtual bool Holds(index::Slot slot, VectorView vector) const = 0;
-  // Counts the vectors that contain each of `indices` (see SparseIndex::CountTerms). Returns
-  // INVALID_ARGUMENT for a dense index.
+  virtual bool HoldsVector(index::Slot slot, VectorView vector) const = 0;
+  // Counts the vectors that contain each of the sparse dimensions in `indices` (see
+  // SparseIndex::CountTerms). Returns INVALID_ARGUMENT for a dense index.
   virtual StatusOr<index::SparseIndex::TermCounts> CountIndices(
       std::span<const uint32_t> indices, const index::SearchOptions& filter) const = 0;
   // Links up to `count_max` vectors and repairs the graph. Returns false if there was no work.

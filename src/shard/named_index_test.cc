@@ -36,7 +36,7 @@ TEST_P(NamedIndexTest, CheckpointRoundTrips) {
   std::set<uint64_t> labels;
   (*loaded)->ForEachLive([&](index::Slot slot, uint64_t label) {
     labels.insert(label);
-    EXPECT_TRUE((*loaded)->Holds(slot, MakeVector(static_cast<float>(label))));
+    EXPECT_TRUE((*loaded)->HoldsVector(slot, MakeVector(static_cast<float>(label))));
   });
   EXPECT_EQ(labels, (std::set<uint64_t>{0, 1, 2, 3, 4}));
   const auto hits = (*loaded)->Search(MakeVector(1), {.k = 1});

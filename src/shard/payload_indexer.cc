@@ -79,8 +79,8 @@ void PayloadIndexer::SyncPayloadIndexes(const FilterRef& filter) {
     const TimePoint begin = clock_->Now();
     FilterContext filter_context;
     const Status status = Declare(filter, &filter_context);
-    const std::shared_ptr<ShardState> prepared = filter_context.state;
-    if (prepared == nullptr) return;  // not ready yet; the next call retries
+    const std::shared_ptr<ShardState> state = filter_context.state;
+    if (state == nullptr) return;  // not ready yet; the next call retries
     if (!status.ok()) {
       VECTRON_LOG_WARN("shard {}: cannot build payload indexes: {}", shard_id_.value(),
                        status.ToString());
@@ -89,19 +89,19 @@ void PayloadIndexer::SyncPayloadIndexes(const FilterRef& filter) {
           "shard {}: built payload indexes in {} ms", shard_id_.value(),
           std::chrono::duration_cast<std::chrono::milliseconds>(clock_->Now() - begin).count());
     }
-    MutexLock lock(prepared->payload_indexes_mutex);
-    if (prepared->payload_indexes == filter_context.payload_indexes)
-      prepared->prepared_filter = filter;
+    MutexLock lock(state->payload_indexes_mutex);
+    if (state->payload_indexes == filter_context.payload_indexes) state->prepared_filter = filter;
   };
   background_.Start(prepare, pool_);
 }
 
 Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_context) const {
   filter_context->relocations_ended = state.relocations_ended;
-  std::vector<std::string> sets;
-  ForEachIdSet(filter_context->filter, [&](const std::string& name) { sets.push_back(name); });
+  std::vector<std::string> id_set_names;
+  ForEachIdSet(filter_context->filter,
+               [&](const std::string& name) { id_set_names.push_back(name); });
   filter_context->payload_indexes = state.GetPayloadIndexes();
-  if (sets.empty() && filter_context->payload_indexes != nullptr) {
+  if (id_set_names.empty() && filter_context->payload_indexes != nullptr) {
     filter_context->view = filter_context->payload_indexes->Latest();
     if (filter_context->view != nullptr) return OkStatus();
   }
@@ -116,12 +116,12 @@ Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_
     MutexLock indexes_lock(state.payload_indexes_mutex);
     state.payload_indexes = filter_context->payload_indexes;
   }
-  if (sets.empty()) {
+  if (id_set_names.empty()) {
     filter_context->view = filter_context->payload_indexes->PublishView(state.applied());
     return OkStatus();
   }
   StringMap<std::shared_ptr<const PayloadIndexes::VersionSet>> versions;
-  for (const std::string& name : sets) {
+  for (const std::string& name : id_set_names) {
     auto found =
         state.id_sets.Find(name, state.store->database(), *filter_context->payload_indexes);
     if (!found.ok()) return state.RecordIfCorrupt(found.status());
@@ -133,7 +133,8 @@ Status PayloadIndexer::AcquireReadView(ShardState& state, FilterContext* filter_
 }
 
 Status PayloadIndexer::BuildColumns(ShardState& state, const FilterContext& filter_context) const {
-  // Only one build runs at a time. A waiting caller may find that it produced the needed columns.
+  // Only one build runs at a time. If one is running, wait for it and return. The caller then
+  // checks whether it produced the needed columns.
   {
     MutexLock lock(state.payload_indexes_mutex);
     if (state.is_building_columns) {

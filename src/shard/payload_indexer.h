@@ -53,8 +53,9 @@ class PayloadIndexer {
   const ShardId shard_id_;
   const Clock* const clock_;
   const MemoryLimit* const memory_;  // Null means unlimited.
-  // The foreground pool if there is one, because filtered reads wait for columns under
-  // construction, and writes wait while version numbers are assigned.
+  // Runs the builds of declared indexes. This is the foreground pool if there is one, because
+  // filtered reads wait for columns under construction, and writes wait while version numbers are
+  // assigned.
   ThreadPool* const pool_;
   const StateHolder& states_;
   BackgroundRunner& background_;

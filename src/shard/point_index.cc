@@ -23,7 +23,7 @@ constexpr std::string_view kIdsFile = "ids";
 
 // The name includes the log index at which the vector was added, so that a reused vector number
 // never loads the file of a removed vector.
-std::string FileOf(size_t number, const Schema& schema) {
+std::string IndexFileName(size_t number, const Schema& schema) {
   const VectorConfig& config = schema.vector(number);
   const uint64_t since = schema.slot(number).since;
   const std::string_view kind = config.is_sparse()  ? "sparse"
@@ -41,15 +41,15 @@ const NamedVector* FindVector(std::span<const NamedVector> vectors, std::string_
 }
 
 // A point that is replaced during a search may appear twice, with its old and new vectors. Keeps
-// the nearer hit.
+// the nearer hit, and returns true if any hit was removed.
 bool RemoveDuplicates(std::vector<index::Hit>* hits) {
   absl::flat_hash_set<uint64_t> seen;
   seen.reserve(hits->size());
   const auto repeated = [&](const index::Hit& hit) { return !seen.insert(hit.label).second; };
   const auto end = std::remove_if(hits->begin(), hits->end(), repeated);
-  const bool any = end != hits->end();
+  const bool has_duplicates = end != hits->end();
   hits->erase(end, hits->end());
-  return any;
+  return has_duplicates;
 }
 
 bool HasDuplicates(const std::vector<index::Hit>& hits) {
@@ -74,16 +74,16 @@ bool HasDuplicates(const std::vector<index::Hit>& hits) {
 
 class PointIndex::Snapshot {
  public:
-  Snapshot(KeyPool* pool, uint64_t frozen) : frozen_keys(frozen), pool_(pool) {}
-  ~Snapshot() { pool_->Thaw(); }
+  Snapshot(KeyPool* pool, uint64_t unit_count) : frozen_unit_count(unit_count), key_pool_(pool) {}
+  ~Snapshot() { key_pool_->Thaw(); }
   Snapshot(const Snapshot&) = delete;
   Snapshot& operator=(const Snapshot&) = delete;
 
   std::vector<std::unique_ptr<NamedIndex::Snapshot>> indexes;  // Indexed by vector number.
-  const uint64_t frozen_keys;
+  const uint64_t frozen_unit_count;
 
  private:
-  KeyPool* const pool_;
+  KeyPool* const key_pool_;
 };
 
 void PointIndex::SnapshotDeleter::operator()(Snapshot* snapshot) const { delete snapshot; }
@@ -108,7 +108,7 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
   for (size_t number = 0; number < schema.size(); ++number) {
     Field& field = loaded->fields_[number];
     const VectorConfig& config = schema.vector(number);
-    const std::string file = FileOf(number, schema);
+    const std::string file = IndexFileName(number, schema);
     const std::string path = has_file(file) ? dir + "/" + file : "";
     VECTRON_ASSIGN_OR_RETURN(field, loaded->MakeField(number, config, resources, path));
     if (path.empty()) continue;
@@ -133,7 +133,7 @@ StatusOr<PointIndex::Field> PointIndex::MakeField(size_t number, const VectorCon
                                                   const std::string& path) const {
   Field field;
   if (config.on_disk && !config.is_sparse() && !config.is_multi()) {
-    field.stored = std::make_shared<StoredVectors>(resources.database, number, pool_);
+    field.stored = std::make_shared<StoredVectors>(resources.database, number, key_pool_);
   }
   const NamedIndex::Resources index_resources{resources.memory, field.stored};
   VECTRON_ASSIGN_OR_RETURN(field.index, path.empty()
@@ -150,9 +150,9 @@ Status PointIndex::LoadPooledIds(const std::string& path, std::span<const Pooled
   std::vector<uint64_t> labels;
   labels.reserve(pooled.size());
   for (const PooledSlot& entry : pooled) labels.push_back(entry.label);
-  VECTRON_RETURN_IF_ERROR(pool_->Load(keys, std::move(labels)));
+  VECTRON_RETURN_IF_ERROR(key_pool_->Load(keys, std::move(labels)));
   for (const PooledSlot& entry : pooled) {
-    const PointId id = pool_->Resolve(entry.label);
+    const PointId id = key_pool_->Resolve(entry.label);
     fields_[entry.number].ids->Insert(IdTable::HashOf(id), entry.slot);
   }
   return OkStatus();
@@ -161,7 +161,7 @@ Status PointIndex::LoadPooledIds(const std::string& path, std::span<const Pooled
 StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
                                                          const IndexResources& resources) const {
   std::unique_ptr<PointIndex> next(new PointIndex(schema, epochs_));
-  next->pool_ = pool_;
+  next->key_pool_ = key_pool_;
   next->fields_.resize(schema.size());
   const std::shared_ptr<Rebuild> pending = rebuild();
   for (size_t number = 0; number < schema.size(); ++number) {
@@ -192,7 +192,7 @@ void PointIndex::RetireIdsOf(const PointIndex& previous) {
   std::sort(labels.begin(), labels.end());
   labels.erase(std::unique(labels.begin(), labels.end()), labels.end());
   for (const uint64_t label : labels) {
-    const PointId id = pool_->Resolve(label);
+    const PointId id = key_pool_->Resolve(label);
     RetireIfUnused(id, IdTable::HashOf(id), label);
   }
 }
@@ -258,7 +258,7 @@ void PointIndex::MirrorWrite(const Field& field, uint32_t hash, uint64_t label,
 bool PointIndex::IsLabelOf(uint64_t label, const PointId& id) const {
   if (!KeyPool::IsPooledLabel(label)) return id.is_number() && id.number() == label;
   if (!KeyPool::IsPooled(id)) return false;
-  return pool_->Key(label) == id.Key();
+  return key_pool_->Key(label) == id.Key();
 }
 
 Slot PointIndex::FindSlot(const Field& field, const PointId& id, uint32_t hash) const {
@@ -288,7 +288,7 @@ StatusOr<uint64_t> PointIndex::LabelFor(const PointId& id, uint32_t hash) {
     const Slot slot = FindSlot(field, id, hash);
     if (slot != kNoSlot) return field.index->Label(slot);
   }
-  return pool_->Add(id);
+  return key_pool_->Add(id);
 }
 
 void PointIndex::RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label) {
@@ -296,7 +296,7 @@ void PointIndex::RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label
   for (const Field& field : fields_) {
     if (FindSlot(field, id, hash) != kNoSlot) return;
   }
-  pool_->Retire(label, epochs_->Epoch());
+  key_pool_->Retire(label, epochs_->Epoch());
 }
 
 void PointIndex::Erase(Field& field, uint32_t hash, Slot slot) {
@@ -335,7 +335,7 @@ void PointIndex::ForEachLive(
     const std::function<void(size_t vector, Slot slot, const PointId& id)>& visit) const {
   for (size_t number = 0; number < fields_.size(); ++number) {
     fields_[number].index->ForEachLive(
-        [&](Slot slot, uint64_t label) { visit(number, slot, pool_->Resolve(label)); });
+        [&](Slot slot, uint64_t label) { visit(number, slot, key_pool_->Resolve(label)); });
   }
 }
 
@@ -379,7 +379,7 @@ bool PointIndex::HoldsExactly(const PointId& id, uint32_t hash,
     const Slot slot = FindSlot(field, id, hash);
     const NamedVector* vector = FindVector(vectors, schema_.vector(number).name);
     if ((vector != nullptr) != (slot != kNoSlot)) return false;
-    if (vector != nullptr && !field.index->Holds(slot, *vector)) return false;
+    if (vector != nullptr && !field.index->HoldsVector(slot, *vector)) return false;
   }
   return true;
 }
@@ -414,20 +414,20 @@ bool PointIndex::PurgeDeleted(const Snapshot& snapshot) {
 std::vector<PointId> PointIndex::FragmentedPoints(size_t number) {
   std::vector<PointId> ids;
   for (const uint64_t label : fields_[number].index->FragmentedLabels()) {
-    ids.push_back(pool_->Resolve(label));
+    ids.push_back(key_pool_->Resolve(label));
   }
   return ids;
 }
 
 void PointIndex::Reclaim() {
-  if (pool_->HasRetired()) pool_->Reclaim(epochs_->TryAdvance());
+  if (key_pool_->HasRetired()) key_pool_->Reclaim(epochs_->TryAdvance());
   for (const Field& field : fields_) {
     if (field.stored != nullptr) field.stored->Reclaim(*epochs_);
   }
 }
 
 PointIndex::SnapshotPtr PointIndex::TakeSnapshot() {
-  SnapshotPtr snapshot(new Snapshot(pool_.get(), pool_->Freeze()));
+  SnapshotPtr snapshot(new Snapshot(key_pool_.get(), key_pool_->Freeze()));
   for (const Field& field : fields_) snapshot->indexes.push_back(field.index->TakeSnapshot());
   return snapshot;
 }
@@ -435,16 +435,18 @@ PointIndex::SnapshotPtr PointIndex::TakeSnapshot() {
 // Matches the order of PointId: integers, then strings. Large integers and strings are compared by
 // key.
 bool PointIndex::LabelLess(uint64_t a, uint64_t b) const {
-  if (KeyPool::IsPooledLabel(a) && KeyPool::IsPooledLabel(b)) return pool_->Key(a) < pool_->Key(b);
+  if (KeyPool::IsPooledLabel(a) && KeyPool::IsPooledLabel(b))
+    return key_pool_->Key(a) < key_pool_->Key(b);
   return a < b;
 }
 
-void PointIndex::OrderByIds(const SearchQuery::Hit* after, index::SearchOptions* options) const {
+void PointIndex::SetTieBreakAndCursor(const SearchQuery::Hit* after,
+                                      index::SearchOptions* options) const {
   options->label_less = [this](uint64_t a, uint64_t b) { return LabelLess(a, b); };
   if (after == nullptr) return;
   // Compare ids, because the `after` point may have been deleted and then has no label.
   options->after = {.score = after->score, .is_label_after = [this, after](uint64_t label) {
-                      return after->id < pool_->Resolve(label);
+                      return after->id < key_pool_->Resolve(label);
                     }};
 }
 
@@ -452,7 +454,7 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
     size_t number, VectorView query, index::SearchOptions options,
     const SearchQuery::Hit* after) const {
   const NamedIndex& index = *fields_[number].index;
-  OrderByIds(after, &options);
+  SetTieBreakAndCursor(after, &options);
   VECTRON_ASSIGN_OR_RETURN(std::vector<index::Hit> hits, index.Search(query, options));
   if (HasDuplicates(hits)) {
     // Rare. Search again with a larger k so that enough distinct hits remain.
@@ -466,20 +468,20 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::Search(
   neighbors.reserve(hits.size());
   const Metric metric = schema_.vector(number).metric;
   for (const index::Hit& hit : hits) {
-    neighbors.push_back({pool_->Resolve(hit.label), index::ScoreOf(metric, hit.distance)});
+    neighbors.push_back({key_pool_->Resolve(hit.label), index::ScoreOf(metric, hit.distance)});
   }
   return neighbors;
 }
 
 StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::SearchByExamples(
     size_t number, const SearchQuery& query, index::SearchOptions options) const {
-  OrderByIds(query.after.has_value() ? &*query.after : nullptr, &options);
+  SetTieBreakAndCursor(query.after.has_value() ? &*query.after : nullptr, &options);
   VECTRON_ASSIGN_OR_RETURN(const std::vector<index::ScoredHit> hits,
                            fields_[number].index->SearchByExamples(query, options));
   std::vector<Neighbor> neighbors;
   neighbors.reserve(hits.size());
   for (const index::ScoredHit& hit : hits) {
-    neighbors.push_back({pool_->Resolve(hit.label), hit.score});
+    neighbors.push_back({key_pool_->Resolve(hit.label), hit.score});
   }
   return neighbors;
 }
@@ -521,14 +523,14 @@ StatusOr<std::vector<std::string>> PointIndex::WriteFiles(const Snapshot& snapsh
                                                           uint64_t bytes_per_second_max) const {
   std::vector<std::string> files;
   for (size_t number = 0; number < fields_.size(); ++number) {
-    files.push_back(FileOf(number, schema_));
+    files.push_back(IndexFileName(number, schema_));
     VECTRON_RETURN_IF_ERROR(fields_[number].index->WriteCheckpoint(
         *snapshot.indexes[number], dir + "/" + files.back(), bytes_per_second_max));
   }
   files.emplace_back(kIdsFile);
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(
       dir + "/" + files.back(),
-      WrapWithChecksum(kIdsMagic, kIdsFormat, pool_->Serialize(snapshot.frozen_keys))));
+      WrapWithChecksum(kIdsMagic, kIdsFormat, key_pool_->Serialize(snapshot.frozen_unit_count))));
   return files;
 }
 

@@ -53,7 +53,7 @@ class PointIndex {
   };
 
   // A point-in-time view of the index, for writing a checkpoint. Destroying it, on any thread,
-  // thaws the key pool. Must not outlive the index.
+  // calls KeyPool::Thaw. Must not outlive the index.
   class Snapshot;
   struct SnapshotDeleter {
     void operator()(Snapshot* snapshot) const;
@@ -105,7 +105,8 @@ class PointIndex {
   // one of the two objects may be written to afterwards.
   StatusOr<std::unique_ptr<PointIndex>> Derive(const Schema& schema,
                                                const IndexResources& resources) const;
-  // Retires the ids that only the removed vectors of `previous` used. Call once, after Derive.
+  // Retires the key pool entries of points whose only vectors in `previous` were removed from the
+  // schema. Call once, after Derive.
   void RetireIdsOf(const PointIndex& previous);
   // Starts a second index for vector `number` with the settings in `config`, cancelling any other
   // rebuild. It receives all later writes and is not searched. If a write to it fails, the rebuild
@@ -133,7 +134,8 @@ class PointIndex {
   StatusOr<std::optional<float>> Score(size_t number, VectorView query, VectorView vector) const {
     return fields_[number].index->Score(query, vector);
   }
-  // Counts the points that contain each sparse index. See index::SparseIndex::CountTerms.
+  // Counts the points that contain each sparse dimension in `indices`. See
+  // index::SparseIndex::CountTerms.
   StatusOr<index::SparseIndex::TermCounts> CountIndices(size_t number,
                                                         std::span<const uint32_t> indices,
                                                         const index::SearchOptions& filter) const {
@@ -149,7 +151,7 @@ class PointIndex {
   struct RebuildProgress {
     size_t number = 0;
     VectorConfig config;
-    index::IndexStats stats;  // Of the second index.
+    index::IndexStats stats;  // Of the index being built.
   };
   std::optional<RebuildProgress> rebuild_progress() const;
   // Returns totals over all named vectors. change_count starts at 0 in Create and Load.
@@ -165,7 +167,7 @@ class PointIndex {
  private:
   // The index of one named vector, and the table that maps point ids to its slots.
   struct Field {
-    // All are shared with the indexes that Derive returns.
+    // All three members are shared with the PointIndex that Derive returns.
     std::shared_ptr<NamedIndex> index;
     std::shared_ptr<IdTable> ids = std::make_shared<IdTable>();
     std::shared_ptr<StoredVectors> stored;  // Null unless the vector is on disk.
@@ -191,7 +193,7 @@ class PointIndex {
   index::Slot FindSlot(const Field& field, const PointId& id, uint32_t hash) const;
   bool LabelLess(uint64_t a, uint64_t b) const;
   // Configures `options` to break ties by id and to start after `after`, if that is not null.
-  void OrderByIds(const SearchQuery::Hit* after, index::SearchOptions* options) const;
+  void SetTieBreakAndCursor(const SearchQuery::Hit* after, index::SearchOptions* options) const;
   bool IsLabelOf(uint64_t label, const PointId& id) const;
   // Returns the id's label, allocating one if no index contains the point.
   StatusOr<uint64_t> LabelFor(const PointId& id, uint32_t hash);
@@ -210,7 +212,7 @@ class PointIndex {
   const Schema schema_;
   ReadEpochs* const epochs_;
   std::vector<Field> fields_;  // Indexed by vector number.
-  std::shared_ptr<KeyPool> pool_ = std::make_shared<KeyPool>();
+  std::shared_ptr<KeyPool> key_pool_ = std::make_shared<KeyPool>();
   std::atomic<bool> is_rebuilding_{false};  // Lets writes skip the mutex.
   mutable Mutex rebuild_mutex_;
   std::shared_ptr<Rebuild> rebuild_ ABSL_GUARDED_BY(rebuild_mutex_);

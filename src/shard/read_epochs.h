@@ -20,15 +20,15 @@ class ReadEpochs {
   // copied or moved, so it stays on the reader's stack.
   class Guard {
    public:
-    ~Guard() { active_->fetch_sub(1, std::memory_order_release); }
+    ~Guard() { reader_count_->fetch_sub(1, std::memory_order_release); }
     Guard(const Guard&) = delete;
     Guard& operator=(const Guard&) = delete;
 
    private:
     friend class ReadEpochs;
-    explicit Guard(std::atomic<uint64_t>* active) : active_(active) {}
+    explicit Guard(std::atomic<uint64_t>* active) : reader_count_(active) {}
 
-    std::atomic<uint64_t>* const active_;
+    std::atomic<uint64_t>* const reader_count_;
   };
 
   ReadEpochs() = default;

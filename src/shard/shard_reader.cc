@@ -577,7 +577,7 @@ StatusOr<AggregationResult> ShardReader::AggregateSparseIndices(const SparseInde
       VECTRON_ASSIGN_OR_RETURN(
           selected, payload_indexes.Select(filter_context->filter, *filter_context->view));
       options.filter = [&, vector_number](index::Slot slot) {
-        return payload_indexes.Holds(selected, vector_number, slot);
+        return payload_indexes.IsSlotSelected(selected, vector_number, slot);
       };
     }
     MemoryCharge memory;

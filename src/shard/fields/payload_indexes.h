@@ -128,7 +128,7 @@ class PayloadIndexes final : public PointIndex::SlotObserver {
     return number == 0 || number >= view.end || selected.contains(number);
   }
   // Returns true if the slot's version is in `selected`.
-  bool Holds(const VersionSet& selected, size_t vector, index::Slot slot) const {
+  bool IsSlotSelected(const VersionSet& selected, size_t vector, index::Slot slot) const {
     return selected.contains(version_by_slot_[vector][slot].load(std::memory_order_acquire));
   }
   // Returns the slots of the selected versions, or nullopt if there are so many that calling Passes
