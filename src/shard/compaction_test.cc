@@ -27,7 +27,7 @@ class CompactionTest : public ShardFixture {
     std::vector<Point> points;
     for (uint64_t id = 0; id < count; ++id) points.push_back(MakePoint(PointId(id), &random_));
     ASSERT_TRUE(Upsert(points).ok());
-    LinkAll();
+    IndexAllVectors();
   }
 
   bool AnyFileContains(std::string_view bytes) const {

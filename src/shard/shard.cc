@@ -407,7 +407,8 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
       return results;
     }
     if (!command.op.has_value()) {
-      command.fence.has_value() ? stage->RaiseFence(*command.fence) : stage->Mark(entry.index);
+      command.fence.has_value() ? stage->RaiseFence(*command.fence)
+                                : stage->RecordHashAt(entry.index);
       results.emplace_back(EncodeWriteResult(0));
       continue;
     }

@@ -134,7 +134,7 @@ class Shard : public consensus::StateMachine {
   // Checks the range version that a request was routed with. Returns STALE_EPOCH if it is older
   // than the shard's, and UNAVAILABLE if it is newer.
   Status CheckRoute(uint64_t range_version) const;
-  // The highest fencing token (model/fence.h) applied so far.
+  // The highest fence applied so far: the minimum cluster map version of requests (model/fence.h).
   Fence fence() const;
   // Returns true if the log is known to contain the description. Until then, new entries should
   // carry it for replicas that start from the log.

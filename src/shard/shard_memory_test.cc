@@ -44,7 +44,7 @@ class ShardMemoryTest : public ShardFixture {
 
 TEST_F(ShardMemoryTest, FreedMemoryIsReservedForRestartUntilCheckpoint) {
   const std::vector<PointId> ids = StoreDense(600);
-  LinkAll();
+  IndexAllVectors();
   const uint64_t peak_bytes = shard_->Stats().index_bytes;
   ASSERT_TRUE(Write(DeletePoints{ids}).ok());
   const Deadline deadline = SystemClock().Now() + std::chrono::seconds(30);

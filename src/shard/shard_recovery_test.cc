@@ -502,7 +502,7 @@ TEST_F(ShardRecoveryTest, RestoredSnapshotMatchesSource) {
   Random random(8);
   Start();
   WriteMany(80, &random);
-  LinkAll();
+  IndexAllVectors();
   const auto saved = shard_->SaveSnapshot(dir_.Join("snapshot"));
   ASSERT_TRUE(saved.ok()) << saved.status();
   EXPECT_EQ(*saved, LogIndex(80));
@@ -605,7 +605,7 @@ TEST_F(ShardRecoveryTest, NewLinksTriggerCheckpoint) {
   Kill();
   Start();
   EXPECT_EQ(UnindexedCount(), unindexed_vector_count);
-  LinkAll();
+  IndexAllVectors();
   // No vector has changed, but many were inserted into the graph.
   shard_->Tick();
   background_.Stop();
@@ -620,7 +620,7 @@ TEST_F(ShardRecoveryTest, ClosePersistsLinksAddedSinceCheckpoint) {
   Start();
   WriteMany(60, &random);
   MakeDurable();
-  LinkAll();
+  IndexAllVectors();
   ASSERT_TRUE(shard_->Close().ok());
   Kill();
   Start();

@@ -77,7 +77,7 @@ TEST_F(ShardTest, SearchFindsPointsBeforeAndAfterIndexing) {
   EXPECT_EQ(shard_->Stats().unindexed_vector_count, 50u);
   EXPECT_THAT(Ids(*Search(QueryNear(20.1f))), ElementsAre(20, 21, 19));
   EXPECT_GT(shard_->IndexingBacklog(), 0);
-  LinkAll();
+  IndexAllVectors();
   EXPECT_EQ(shard_->Stats().indexed_vector_count, 50u);
   EXPECT_EQ(shard_->IndexingBacklog(), 0);
   EXPECT_THAT(Ids(*Search(QueryNear(20.1f))), ElementsAre(20, 21, 19));
@@ -116,7 +116,7 @@ TEST_F(ShardTest, TiesReturnLowestIdsForAnyLimit) {
     std::vector<Point> points;
     for (uint64_t i = 0; i < 100; ++i) points.push_back({PointId(id - i), {DefaultVector(5)}, ""});
     ASSERT_TRUE(Upsert(points).ok());
-    if (id == kCount / 2) LinkAll();
+    if (id == kCount / 2) IndexAllVectors();
   }
   ASSERT_TRUE(Upsert({{PointId(1000), {DefaultVector(4.5f)}, ""}}).ok());
   for (const bool exact : {false, true}) {
@@ -159,7 +159,7 @@ TEST_F(ShardTest, SearchPaginatesAfterCursor) {
     points.push_back({id, {DefaultVector(static_cast<float>(i / 40))}, ""});
   }
   ASSERT_TRUE(Upsert(points).ok());
-  LinkAll();
+  IndexAllVectors();
   std::stable_sort(points.begin(), points.end(), [](const Point& a, const Point& b) {
     const float a_value = a.vectors[0].values[0];
     const float b_value = b.vectors[0].values[0];

@@ -35,8 +35,8 @@ struct StoreState {
   LogIndex applied() const { return hash.index; }
 };
 
-// Batch size for bulk record reads. It bounds the memory held by records that are not needed, or
-// not needed yet.
+// Batch size for bulk record reads. It bounds the memory held by records that have been read but
+// not yet processed.
 inline constexpr size_t kRecordsPerRead = 64;
 
 // Defines the RocksDB column families and keys for a shard's points, and reads them. WriteStage
@@ -69,7 +69,7 @@ class Store {
   storage::Database& database() { return *database_; }
   const storage::Database& database() const { return *database_; }
 
-  // Returns a store on the same database with another description, and adds to `batch` the writes
+  // Returns a store on the same database with a new description, and adds to `batch` the writes
   // that store the description and delete the values of removed vectors.
   std::shared_ptr<Store> WithDescription(DescriptionPtr description,
                                          storage::WriteBatch* batch) const;

@@ -7,7 +7,9 @@
 
 namespace vectron::shard {
 
-std::string StoredVectors::KeyOf(const PointId& id) const { return VectorKey(number_, id.Key()); }
+std::string StoredVectors::KeyOf(const PointId& id) const {
+  return VectorKey(vector_number_, id.Key());
+}
 
 StatusOr<bool> StoredVectors::Read(std::optional<uint64_t> label, uint64_t fingerprint,
                                    std::span<float> vector) const {
@@ -16,8 +18,9 @@ StatusOr<bool> StoredVectors::Read(std::optional<uint64_t> label, uint64_t finge
                              ReadAt(KeyOf(keys_->Resolve(*label)), nullptr, fingerprint, vector));
     if (is_current) return true;
   }
-  // Retain precedes the write, so a vector that the read above has just missed is listed by now.
-  Retained retained;
+  // Retain is called before the store is written, so a vector that was replaced before the read
+  // above is already in `retained_`.
+  RetainedVector retained;
   {
     MutexLock lock(mutex_);
     const auto it = retained_.find(fingerprint);
@@ -38,24 +41,26 @@ StatusOr<bool> StoredVectors::ReadAt(const std::string& key, const storage::Snap
 }
 
 void StoredVectors::Retain(const PointId& id, uint64_t fingerprint) {
-  if (open_.snapshot == nullptr) open_.snapshot = database_.NewSnapshot();
-  open_.fingerprints.push_back(fingerprint);
-  Retained retained{KeyOf(id), open_.snapshot};
+  if (open_batch_.snapshot == nullptr) open_batch_.snapshot = database_.NewSnapshot();
+  open_batch_.fingerprints.push_back(fingerprint);
+  RetainedVector retained{KeyOf(id), open_batch_.snapshot};
   MutexLock lock(mutex_);
   retained_.insert_or_assign(fingerprint, std::move(retained));
 }
 
 void StoredVectors::Reclaim(ReadEpochs& epochs) {
-  if (open_.snapshot != nullptr) {
-    open_.epoch = epochs.Epoch();
-    closed_.push_back(std::exchange(open_, {}));
+  if (open_batch_.snapshot != nullptr) {
+    open_batch_.epoch = epochs.Epoch();
+    closed_batches_.push_back(std::exchange(open_batch_, {}));
   }
-  if (closed_.empty()) return;
-  // Advance twice, so that a shard without readers keeps no snapshot.
+  if (closed_batches_.empty()) return;
+  // Advance the epoch twice, so that the snapshots are released immediately if there are no
+  // readers.
   epochs.TryAdvance();
   const uint64_t epoch = epochs.TryAdvance();
-  for (; !closed_.empty() && closed_.front().epoch + 2 <= epoch; closed_.pop_front()) {
-    const Batch& batch = closed_.front();
+  for (; !closed_batches_.empty() && closed_batches_.front().epoch + 2 <= epoch;
+       closed_batches_.pop_front()) {
+    const Batch& batch = closed_batches_.front();
     MutexLock lock(mutex_);
     for (const uint64_t fingerprint : batch.fingerprints) {
       // A later batch may have retained an equal vector.

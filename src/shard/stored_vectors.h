@@ -40,21 +40,22 @@ class StoredVectors final : public index::VectorSource {
   // Serves vector `number` of `database`, which must outlive this object. `keys` resolves labels.
   StoredVectors(const storage::Database* database, size_t number,
                 std::shared_ptr<const KeyPool> keys)
-      : database_(*database), number_(number), keys_(std::move(keys)) {}
+      : database_(*database), vector_number_(number), keys_(std::move(keys)) {}
 
   StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
                       std::span<float> vector) const override;
 
-  // Keeps the stored vector of point `id`, which has this fingerprint, readable. All calls between
-  // two calls to Reclaim share a snapshot, so they must precede any write of these vectors.
+  // Keeps the currently stored vector of point `id` readable by `fingerprint` after it is replaced.
+  // All calls between two calls to Reclaim share a snapshot, so they must precede any write of
+  // these vectors.
   void Retain(const PointId& id, uint64_t fingerprint);
-  // Releases the retained vectors that no reader can need any more. The index must have deleted
-  // those that the store no longer has.
+  // Releases the retained vectors that no reader can need any more. Vectors that were replaced or
+  // deleted in the store must already have been deleted from the index.
   void Reclaim(ReadEpochs& epochs);
 
  private:
   using SnapshotPtr = std::shared_ptr<const storage::Snapshot>;
-  struct Retained {
+  struct RetainedVector {
     std::string key;
     SnapshotPtr snapshot;
   };
@@ -70,15 +71,16 @@ class StoredVectors final : public index::VectorSource {
                         uint64_t fingerprint, std::span<float> vector) const;
 
   const storage::Database& database_;
-  const size_t number_;
+  const size_t vector_number_;
   const std::shared_ptr<const KeyPool> keys_;
 
   // Used only by the writer.
-  Batch open_;
-  std::deque<Batch> closed_;  // oldest first
+  Batch open_batch_;                  // Vectors retained since the last Reclaim.
+  std::deque<Batch> closed_batches_;  // oldest first
 
   mutable Mutex mutex_;
-  absl::flat_hash_map<uint64_t, Retained> retained_ ABSL_GUARDED_BY(mutex_);  // by fingerprint
+  absl::flat_hash_map<uint64_t, RetainedVector> retained_
+      ABSL_GUARDED_BY(mutex_);  // by fingerprint
 };
 
 }  // namespace vectron::shard

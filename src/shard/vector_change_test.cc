@@ -127,7 +127,7 @@ TEST_F(VectorChangeTest, VectorNumbersAreReusedAndOldFencesAreIgnored) {
 TEST_F(VectorChangeTest, CompactsAndExportsAfterARemoval) {
   Start();
   ASSERT_TRUE(Put(0, 200, {"a", "b"}));
-  LinkAll();
+  IndexAllVectors();
   desired_.erase(desired_.begin());
   CommitFence(1);
   std::atomic<bool> cancelled{false};
@@ -189,11 +189,11 @@ TEST_F(VectorChangeTest, KeepsAddedVectorMissingFromRecoveredCatalog) {
   ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
   const auto store = SnapshotStore::Open(dir, {.vectors = desired_}, resources_);
   ASSERT_TRUE(store.ok()) << store.status();
-  const auto expect_listed = [](Point point) {
+  const auto expect_one_vector = [](Point point) {
     EXPECT_EQ(point.vectors.size(), 1u);
     return OkStatus();
   };
-  EXPECT_TRUE((*store)->ForEachPoint(expect_listed).ok());
+  EXPECT_TRUE((*store)->ForEachPoint(expect_one_vector).ok());
 
   desired_.push_back({.name = "c", .dimension = 2, .added_version = kRecoveryVersionGap + 6});
   CommitFence(kRecoveryVersionGap + 6);

@@ -18,7 +18,7 @@ namespace {
 class VectorsOnDiskTest : public ShardFixture {
  protected:
   static constexpr uint32_t kDimension = 256;
-  static constexpr uint64_t kCount = 2500;  // More than an index caches.
+  static constexpr uint64_t kCount = 2500;  // Exceeds the index's vector cache.
   static constexpr uint64_t kFloatBytes = kCount * kDimension * sizeof(float);
 
   VectorsOnDiskTest() {
@@ -32,11 +32,11 @@ class VectorsOnDiskTest : public ShardFixture {
   static PointId IdOf(uint64_t number) {
     return number % 2 == 0 ? PointId(number) : PointId("id-" + std::to_string(number));
   }
-  UpsertPoints Points(uint64_t first, uint64_t count) {
+  UpsertPoints MakeUpsert(uint64_t first, uint64_t count) {
     UpsertPoints op;
     for (uint64_t number = first; number < first + count; ++number) {
       std::vector<float> values(kDimension);
-      // Few independent components, so that the graph is built on codes, which is quick.
+      // Use a low intrinsic dimension so that the graph is built on quantized codes, which is fast.
       for (size_t d = 0; d < kDimension; ++d) {
         values[d] = d < 4 ? static_cast<float>(random_.Uniform()) : values[d - 4];
       }
@@ -44,15 +44,15 @@ class VectorsOnDiskTest : public ShardFixture {
     }
     return op;
   }
-  static DeletePoints Deletion(uint64_t first, uint64_t count) {
+  static DeletePoints MakeDelete(uint64_t first, uint64_t count) {
     DeletePoints op;
     for (uint64_t number = first; number < first + count; ++number) op.ids.push_back(IdOf(number));
     return op;
   }
   void StartFilled() {
     Start();
-    ASSERT_TRUE(Write(Points(0, kCount)).ok());
-    LinkAll();
+    ASSERT_TRUE(Write(MakeUpsert(0, kCount)).ok());
+    IndexAllVectors();
   }
   void Close() {
     ASSERT_EQ(shard_->Close(), OkStatus());
@@ -97,15 +97,15 @@ TEST_F(VectorsOnDiskTest, AreStoredOnceAndNotWrittenAtStartup) {
 
 TEST_F(VectorsOnDiskTest, SurviveRestartWithAndWithoutCheckpoint) {
   StartFilled();
-  ASSERT_TRUE(Write(Points(100, 50)).ok());
-  ASSERT_TRUE(Write(Deletion(120, 60)).ok());
+  ASSERT_TRUE(Write(MakeUpsert(100, 50)).ok());
+  ASSERT_TRUE(Write(MakeDelete(120, 60)).ok());
   ExpectEqualToModel();
   Kill();
   Start();
   ExpectEqualToModel();
-  LinkAll();
+  IndexAllVectors();
   MakeDurable();
-  ASSERT_TRUE(Write(Points(190, 20)).ok());
+  ASSERT_TRUE(Write(MakeUpsert(190, 20)).ok());
   LosePower();
   Start();
   ExpectEqualToModel();
@@ -115,27 +115,27 @@ TEST_F(VectorsOnDiskTest, SurviveRestartWithAndWithoutCheckpoint) {
   ExpectEqualToModel();
 }
 
-// The checkpoint then refers to vectors that the store has replaced or deleted.
+// The outdated checkpoint refers to vectors that the store has replaced or deleted.
 TEST_F(VectorsOnDiskTest, RecoverWhenTheStoreIsAheadOfTheCheckpoint) {
   Start();
-  const UpsertPoints original = Points(0, kCount);
+  const UpsertPoints original = MakeUpsert(0, kCount);
   ASSERT_TRUE(Write(original).ok());
   shard_->DoIndexWork(kCount / 2);
   MakeDurable();
   const LogIndex checkpoint = last();
-  ASSERT_TRUE(Write(Points(kCount / 2 - 200, 400)).ok());
-  ASSERT_TRUE(Write(Deletion(kCount - 200, 200)).ok());
-  ASSERT_TRUE(Write(Deletion(0, 100)).ok());
+  ASSERT_TRUE(Write(MakeUpsert(kCount / 2 - 200, 400)).ok());
+  ASSERT_TRUE(Write(MakeDelete(kCount - 200, 200)).ok());
+  ASSERT_TRUE(Write(MakeDelete(0, 100)).ok());
   ASSERT_TRUE(Upsert({original.points.begin(), original.points.begin() + 50}).ok());
   ASSERT_TRUE(shard_->SaveSnapshot(dir_.Join("flushes-the-store")).ok());
-  for (const bool links_before_replay : {false, true}) {
+  for (const bool index_before_replay : {false, true}) {
     LosePower();
     ASSERT_EQ(TryStart(), OkStatus());
     ASSERT_EQ(shard_->AppliedIndex(), checkpoint);
     ASSERT_EQ(shard_->StoredIndex(), last());
-    if (links_before_replay) LinkAll();
+    if (index_before_replay) IndexAllVectors();
     Replay();
-    LinkAll();
+    IndexAllVectors();
     ExpectEqualToModel();
   }
 }
@@ -144,7 +144,7 @@ TEST_F(VectorsOnDiskTest, CheckpointWithACopyOfTheVectorsIsLoadedAndReplaced) {
   // Earlier versions wrote the same checkpoint as for vectors in memory.
   config().on_disk = false;
   StartFilled();
-  ASSERT_TRUE(Write(Deletion(0, 100)).ok());
+  ASSERT_TRUE(Write(MakeDelete(0, 100)).ok());
   Close();
   std::filesystem::rename(StateDir() + "/index", dir_.Join("old-index"));
   std::filesystem::remove_all(options_.dir);
@@ -166,7 +166,7 @@ TEST_F(VectorsOnDiskTest, CheckpointWithACopyOfTheVectorsIsLoadedAndReplaced) {
 
 TEST_F(VectorsOnDiskTest, SnapshotContainsGraphAndOneCopyOfVectors) {
   StartFilled();
-  ASSERT_TRUE(Write(Deletion(0, 100)).ok());
+  ASSERT_TRUE(Write(MakeDelete(0, 100)).ok());
   const std::string snapshot = dir_.Join("snapshot");
   ASSERT_TRUE(shard_->SaveSnapshot(snapshot).ok());
   EXPECT_LT(BytesIn(snapshot), kFloatBytes * 3 / 2);
@@ -187,7 +187,7 @@ TEST_F(VectorsOnDiskTest, MoveToMemoryAndBackOnline) {
       shard_->SyncVectorIndexes(desired);
       shard_->DoIndexWork(256);
       if (step < 20) {
-        ASSERT_TRUE(Write(Points(step * 100, 5)).ok());
+        ASSERT_TRUE(Write(MakeUpsert(step * 100, 5)).ok());
       }
     }
     ExpectEqualToModel();
@@ -200,7 +200,7 @@ TEST_F(VectorsOnDiskTest, MoveToMemoryAndBackOnline) {
 
 TEST_F(VectorsOnDiskTest, CompactionErasesAReplacedVector) {
   StartFilled();
-  const UpsertPoints secret = Points(7, 1);
+  const UpsertPoints secret = MakeUpsert(7, 1);
   const std::string_view bytes(
       reinterpret_cast<const char*>(secret.points[0].vectors[0].values.data()), 64);
   const auto is_in_a_file = [&] {
@@ -214,22 +214,22 @@ TEST_F(VectorsOnDiskTest, CompactionErasesAReplacedVector) {
   ASSERT_TRUE(is_in_a_file());
   {
     // A running search makes the shard retain the replaced vector, and no later write releases it.
-    const auto search = shard_->compaction_dependencies().states->Enter();
-    ASSERT_TRUE(Write(Points(7, 1)).ok());
+    const auto search_guard = shard_->compaction_dependencies().states->Enter();
+    ASSERT_TRUE(Write(MakeUpsert(7, 1)).ok());
   }
   Compact();
   EXPECT_FALSE(is_in_a_file());
   ExpectEqualToModel();
 }
 
-// Each point's vectors all have the same distance from the query, so any other score means that the
-// wrong vector was read.
+// All versions of a point's vector have the same distance from the query, so any other score means
+// that the wrong vector was read.
 TEST_F(VectorsOnDiskTest, SearchesScoreExactlyDuringOverwritesAndCompaction) {
   const auto length_of = [](uint64_t number) { return 1 + static_cast<float>(number) / kCount; };
   std::map<PointId, float> lengths;
   for (uint64_t number = 0; number < kCount; ++number) lengths[IdOf(number)] = length_of(number);
   const auto write = [&](uint64_t first, uint64_t count) {
-    UpsertPoints op = Points(first, count);
+    UpsertPoints op = MakeUpsert(first, count);
     for (Point& point : op.points) {
       std::vector<float>& values = point.vectors[0].values;
       double squares = 0;
@@ -241,7 +241,7 @@ TEST_F(VectorsOnDiskTest, SearchesScoreExactlyDuringOverwritesAndCompaction) {
   };
   Start();
   write(0, kCount);
-  LinkAll();
+  IndexAllVectors();
   std::atomic<bool> is_done = false;
   std::thread writer([&] {
     for (uint64_t round = 0; round < 6; ++round) {
@@ -281,8 +281,8 @@ TEST_F(VectorsOnDiskTest, SearchDetectsACorruptVector) {
 TEST_F(VectorsOnDiskTest, RemainSearchableAndDeletableOnAFullDisk) {
   StartFilled();
   const testing::ScopedFileSizeLimit full(1 << 16);
-  ASSERT_TRUE(Write(Deletion(3, 1)).ok());
-  ASSERT_TRUE(Write(Points(50, 400)).ok());
+  ASSERT_TRUE(Write(MakeDelete(3, 1)).ok());
+  ASSERT_TRUE(Write(MakeUpsert(50, 400)).ok());
   ExpectEqualToModel();
 }
 

@@ -24,9 +24,11 @@ class WriteBudgetTest : public ShardFixture {
     return UpsertPoints{TwoPoints("{}", 2), UpdateMode::kUpsert, JsonFilter(filter)};
   }
 
-  // Resets two points and applies `op` to them. Checks that a rejected write changes nothing.
-  // If `json` is not empty, the entry has format 10 and that condition.
-  bool Fits(const WriteOp& op, uint64_t work_max, Batching batching, const std::string& json = "") {
+  // Resets two points, applies `op` to them and returns true if it succeeds within `work_max`.
+  // Checks that a rejected write changes nothing. If `json` is not empty, the entry is encoded in
+  // legacy command format 10, with `json` as its condition.
+  bool FitsBudget(const WriteOp& op, uint64_t work_max, Batching batching,
+                  const std::string& json = "") {
     const UpsertPoints reset{TwoPoints(
         R"({"t":"red green pear","a":[{"n":1},{"n":2}],"g":{"lat":1,"lon":2},"d":"2024-03-01"})",
         1)};
@@ -58,7 +60,7 @@ class WriteBudgetTest : public ShardFixture {
     uint64_t low = 0;
     for (uint64_t high = 1 << 16; low < high;) {
       const uint64_t middle = std::midpoint(low, high);
-      Fits(op, middle, batching, json) ? high = middle : low = middle + 1;
+      FitsBudget(op, middle, batching, json) ? high = middle : low = middle + 1;
     }
     return low;
   }
@@ -125,7 +127,7 @@ TEST_F(WriteBudgetTest, EntriesWithoutABudgetAreUnlimited) {
 class ChangeSizeLimitTest : public WriteBudgetTest {
  protected:
   // Stores two points with payloads of 16 bytes, and applies `op` with a total limit of 10 bytes.
-  // If `format` is nonzero, the entry is one that an earlier version wrote.
+  // If `format` is nonzero, the entry is marked with that older command format.
   Reason Apply(const WriteOp& op, bool skips_missing, uint32_t format = 0) {
     EXPECT_TRUE(Upsert(TwoPoints(R"({"k":"12345678"})", 1)).ok());
     vectron::internal::ShardCommand command;
@@ -154,7 +156,7 @@ TEST_F(ChangeSizeLimitTest, VectorChangesUseTheLoggedLimitExceptInOldEntries) {
 }
 
 TEST_F(WriteBudgetTest, PlainUpsertsNeedNoBudget) {
-  EXPECT_TRUE(Fits(UpsertPoints{TwoPoints("{}", 2)}, 1, Batching::kSeparate));
+  EXPECT_TRUE(FitsBudget(UpsertPoints{TwoPoints("{}", 2)}, 1, Batching::kSeparate));
 }
 
 }  // namespace

@@ -98,7 +98,7 @@ std::vector<size_t> WriteStage::TrackPoints(std::span<const PointId> ids) {
     if (!seen.insert(it->second).second) continue;
     tracked_positions.push_back(it->second);
     if (!is_new) continue;
-    Staged& point = points_.emplace_back();
+    StagedPoint& point = points_.emplace_back();
     point.id = id;
     point.key = id.Key();
   }
@@ -106,15 +106,15 @@ std::vector<size_t> WriteStage::TrackPoints(std::span<const PointId> ids) {
 }
 
 Status WriteStage::LoadRecordInfo(std::span<const size_t> positions) {
-  std::vector<size_t> unknown;
+  std::vector<size_t> unloaded;
   for (const size_t position : positions) {
-    if (!points_[position].record.is_loaded) unknown.push_back(position);
+    if (!points_[position].record.is_loaded) unloaded.push_back(position);
   }
-  return VisitRecords(unknown,
-                      [](const Staged&, const std::optional<RecordView>&) { return OkStatus(); });
+  return VisitRecords(
+      unloaded, [](const StagedPoint&, const std::optional<RecordView>&) { return OkStatus(); });
 }
 
-bool WriteStage::MayBeStored(const Staged& point) const {
+bool WriteStage::MayBeStored(const StagedPoint& point) const {
   if (point.record.is_loaded) return point.record.exists && !point.record.changed;
   // Points that lost their only vector to a schema change are not counted as vectorless.
   return state_.vectorless_count > 0 || store_.schema().has_changed() || index_.Contains(point.id);
@@ -140,10 +140,10 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
     }
     size_t next = 0;  // index into `stored`
     for (const size_t position : batch_positions) {
-      Staged& point = points_[position];
+      StagedPoint& point = points_[position];
       StagedRecord& staged = point.record;
       std::optional<std::string_view> record;
-      if (staged.exists && staged.changed) record = batch_.ValueAt(staged.in_batch);
+      if (staged.exists && staged.changed) record = batch_.ValueAt(staged.batch_location);
       if (next < stored.size() && stored[next] == position) record = read[next++];
       std::optional<RecordView> view;
       if (record.has_value()) {
@@ -162,29 +162,29 @@ Status WriteStage::VisitRecords(std::span<const size_t> positions, Visit&& visit
   return OkStatus();
 }
 
-void WriteStage::SubtractFromState(const Staged& point) {
+void WriteStage::SubtractFromState(const StagedPoint& point) {
   if (!point.record.exists) return;
   state_.hash.Remove(point.record.hash);
   state_.garbage.record_bytes += point.record.size_bytes;
   if (point.record.header.vector_mask == 0) --state_.vectorless_count;
 }
 
-void WriteStage::Put(Staged& point, const RecordHeader& header, std::string_view payload) {
+void WriteStage::Put(StagedPoint& point, const RecordHeader& header, std::string_view payload) {
   SubtractFromState(point);
   const EncodedRecordHeader encoded = EncodeRecordHeader(header);
   const std::string_view parts[] = {{encoded.data(), encoded.size()}, payload};
   StagedRecord& record = point.record;
-  record.in_batch = batch_.Put(Store::kPoints, point.key, parts);
+  record.batch_location = batch_.Put(Store::kPoints, point.key, parts);
   record.exists = true;
   record.changed = true;
   record.header = header;
-  record.size_bytes = record.in_batch.size;
-  record.hash = HashPoint(point.key, batch_.ValueAt(record.in_batch));
+  record.size_bytes = record.batch_location.size;
+  record.hash = HashPoint(point.key, batch_.ValueAt(record.batch_location));
   state_.hash.Add(record.hash);
   if (header.vector_mask == 0) ++state_.vectorless_count;
 }
 
-void WriteStage::Remove(Staged& point) {
+void WriteStage::Remove(StagedPoint& point) {
   SubtractFromState(point);
   batch_.Delete(Store::kPoints, point.key);
   for (size_t number = 0; number < store_.schema().size(); ++number) {
@@ -206,7 +206,7 @@ Status WriteStage::CheckVectors(std::span<const Point> points) const {
   return OkStatus();
 }
 
-void WriteStage::PutVector(const Staged& point, size_t number, const NamedVector& vector) {
+void WriteStage::PutVector(const StagedPoint& point, size_t number, const NamedVector& vector) {
   std::string joined;
   const std::string_view bytes = VectorBytes(vector, &joined);
   vector_bytes_ += bytes.size();
@@ -214,7 +214,7 @@ void WriteStage::PutVector(const Staged& point, size_t number, const NamedVector
   if (point.record.exists && point.record.header.Has(number)) ++state_.garbage.vector_count;
 }
 
-void WriteStage::DeleteVector(const Staged& point, size_t number) {
+void WriteStage::DeleteVector(const StagedPoint& point, size_t number) {
   batch_.Delete(Store::kVectors, VectorKey(number, point.key));
   ++state_.garbage.vector_count;
 }
@@ -233,7 +233,7 @@ StatusOr<WriteStage::ConditionResult> WriteStage::EvaluateCondition(
   VECTRON_RETURN_IF_ERROR(id_sets.Check(*filter, &evaluation.rejection));
   if (!evaluation.rejection.ok()) return evaluation;
   Status over_budget;
-  const auto evaluate = [&](const Staged& point,
+  const auto evaluate = [&](const StagedPoint& point,
                             const std::optional<RecordView>& current) -> Status {
     bool passes = current.has_value();
     if (passes) ChargeWork(work::kRecord + current->payload.size());
@@ -295,7 +295,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
   }
   uint64_t changed_count = 0;
   for (size_t i = 0; i < point_positions.size(); ++i) {
-    Staged& staged = points_[point_positions[i]];
+    StagedPoint& staged = points_[point_positions[i]];
     const bool exists = staged.record.exists;
     if (exists && (op.mode == UpdateMode::kInsertOnly || !evaluation.passes[i])) continue;
     if (!exists && op.mode == UpdateMode::kUpdateOnly) continue;
@@ -323,17 +323,19 @@ Status WriteStage::ApplyOp(LogIndex index, UpsertPoints op, Result* result) {
 }
 
 Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* rejection) {
-  // Vectors are read, hashed and compared with the index. The charge also bounds their memory.
+  // Work units per vector byte, for reading, hashing and comparing it with the index. The work
+  // budget thereby also bounds the memory of the loaded vectors.
   constexpr uint64_t kWorkPerByte = 4;
-  std::vector<std::pair<Staged*, std::vector<NamedVector>>> loaded;
+  std::vector<std::pair<StagedPoint*, std::vector<NamedVector>>> loaded;
   for (const size_t position : positions) {
-    Staged& point = points_[position];
+    StagedPoint& point = points_[position];
     if (!point.vectors_changed) {
       VECTRON_ASSIGN_OR_RETURN(auto vectors,
                                store_.ReadVectors(point.key, point.record.header, {}, nullptr));
       loaded.emplace_back(&point, std::move(vectors));
     }
-    // Staged vectors must cost the same as stored ones, because replicas batch entries differently.
+    // StagedPoint vectors must cost the same as stored ones, because replicas batch entries
+    // differently.
     for (const NamedVector& vector : point.vectors_changed ? point.vectors : loaded.back().second) {
       ChargeWork(ContentBytes(vector) * kWorkPerByte);
     }
@@ -383,7 +385,7 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_p
     *result = std::move(rejection);
     return OkStatus();
   }
-  const auto write = [&](Staged& point, const std::optional<RecordView>& current) -> Status {
+  const auto write = [&](StagedPoint& point, const std::optional<RecordView>& current) -> Status {
     const std::string payload(current->payload);  // copied because it may point into the batch
     RecordHeader header = LiveHeader(current->header, store_.schema());
     header.version = index.value();
@@ -408,7 +410,7 @@ Status WriteStage::ApplyOp(LogIndex index, UpdateVectors op, Result* result) {
   absl::flat_hash_map<size_t, std::vector<size_t>>
       updates_by_position;  // points_ index -> op.points indexes
   for (size_t i = 0; i < ids.size(); ++i) updates_by_position[positions_.at(ids[i])].push_back(i);
-  const auto update = [&](Staged& point, RecordHeader* header) {
+  const auto update = [&](StagedPoint& point, RecordHeader* header) {
     for (const size_t i : updates_by_position.at(positions_.at(point.id))) {
       for (NamedVector& vector : op.points[i].vectors) {
         const size_t number = *store_.schema().Find(vector.name);
@@ -432,7 +434,7 @@ Status WriteStage::ApplyOp(LogIndex index, DeleteVectors op, Result* result) {
     }
     numbers.push_back(*number);
   }
-  const auto remove = [&](Staged& point, RecordHeader* header) {
+  const auto remove = [&](StagedPoint& point, RecordHeader* header) {
     for (const size_t number : numbers) {
       if (!header->Has(number)) continue;
       header->vector_mask &= static_cast<uint16_t>(~BitOf(number));
@@ -498,7 +500,7 @@ Status WriteStage::ChangePayloads(LogIndex index, std::span<const PointId> ids,
   uint64_t written_bytes = 0;
   uint64_t changed_count = 0;
   Status rejection;
-  const auto change = [&](Staged& point, const std::optional<RecordView>& current) -> Status {
+  const auto change = [&](StagedPoint& point, const std::optional<RecordView>& current) -> Status {
     if (IsExcluded(point.record)) {
       before.push_back(point.record);
       return OkStatus();

@@ -51,7 +51,7 @@ class WriteStage {
     return batch_.size_bytes() + vector_bytes_ + points_.size() * kPointBytes;
   }
 
-  // Work units of the staged entries that have a budget.
+  // Total work units used by the staged entries that have a work limit.
   uint64_t work_used() const { return work_used_; }
 
   // The caller adds the state and the session changes before writing it.
@@ -60,7 +60,7 @@ class WriteStage {
   void SetApplied(LogIndex index) { state_.hash.index = index; }
   void RaiseFence(const Fence& fence) { state_.fence.RaiseTo(fence); }
   // Records the state hash at this position in the log, for Shard::Verify.
-  void Mark(LogIndex index) {
+  void RecordHashAt(LogIndex index) {
     marks_.push_back(state_.hash);
     marks_.back().index = index;
   }
@@ -71,11 +71,11 @@ class WriteStage {
   // Visits the modified points in the order in which they were first touched.
   template <typename Visit>
   Status ForEachChange(Visit&& visit) const {
-    for (const Staged& point : points_) {
+    for (const StagedPoint& point : points_) {
       if (!point.record.changed) continue;
       std::string_view payload;
       if (point.record.exists) {
-        payload = batch_.ValueAt(point.record.in_batch).substr(kRecordHeaderBytes);
+        payload = batch_.ValueAt(point.record.batch_location).substr(kRecordHeaderBytes);
       }
       VECTRON_RETURN_IF_ERROR(visit(
           Change{point.id, point.record.exists, point.vectors_changed, point.vectors, payload}));
@@ -86,16 +86,16 @@ class WriteStage {
  private:
   // A point's record after the entries staged so far.
   struct StagedRecord {
-    bool is_loaded = false;  // The other fields are valid.
+    bool is_loaded = false;  // If false, the other fields are not set yet.
     bool exists = false;
     bool changed = false;
     RecordHeader header;    // Valid if exists.
     PointHash hash;         // Valid if exists.
     size_t size_bytes = 0;  // Valid if exists.
     // Valid if exists and changed. Unchanged records are in the store.
-    storage::WriteBatch::ValueLocation in_batch;
+    storage::WriteBatch::ValueLocation batch_location;
   };
-  struct Staged {
+  struct StagedPoint {
     PointId id;
     std::string key;
     StagedRecord record;
@@ -103,7 +103,7 @@ class WriteStage {
     std::vector<NamedVector> vectors;  // Valid if vectors_changed.
   };
   // Memory per staged point, including its entry in positions_.
-  static constexpr size_t kPointBytes = sizeof(Staged) + 2 * sizeof(PointId);
+  static constexpr size_t kPointBytes = sizeof(StagedPoint) + 2 * sizeof(PointId);
 
   using Result = consensus::ApplyResult;
   Status ApplyOp(LogIndex index, UpsertPoints op, Result* result);
@@ -119,7 +119,7 @@ class WriteStage {
   struct ConditionResult {
     std::vector<bool> passes;        // Per point: it exists and matches the condition.
     std::optional<PointId> missing;  // The first point that does not exist.
-    uint64_t payload_bytes = 0;      // Total that counts toward change_bytes_max_.
+    uint64_t payload_bytes = 0;      // Payload bytes of the matching points, for change_bytes_max_.
     Status rejection;                // Set if the condition cannot be evaluated.
   };
   // Evaluates `condition` on the current state of the points, loading their records. An empty
@@ -131,7 +131,8 @@ class WriteStage {
   // Stages the current vectors of existing points. If they exceed the budget, sets `rejection` and
   // stages none.
   Status LoadVectors(std::span<const size_t> positions, Status* rejection);
-  // `alter(Staged&, RecordHeader*)` updates the point's vectors, its vector mask and the batch.
+  // `alter(StagedPoint&, RecordHeader*)` updates the point's vectors, its vector mask and the
+  // batch.
   template <typename Alter>
   Status ChangeVectors(LogIndex index, std::span<const size_t> point_positions,
                        const FilterRef& condition, const Alter& alter, Result* result);
@@ -145,29 +146,30 @@ class WriteStage {
   Status CheckPayload(std::string_view payload, std::string_view current, size_t written_count,
                       uint64_t written_bytes) const;
 
-  // Returns true if the command's not_after excludes the point.
+  // Returns true if the command has a `not_after` log index and the point is missing or was written
+  // after that index. The command skips such points.
   bool IsExcluded(const StagedRecord& record) const {
     return not_after_ != 0 && (!record.exists || record.header.version > not_after_);
   }
 
   // Adds the ids to points_ if necessary. Returns their positions in order, without duplicates.
   std::vector<size_t> TrackPoints(std::span<const PointId> ids);
-  // Loads the record metadata of the points for which it is not known yet.
+  // Loads the StagedRecord of each of these points unless it is already loaded.
   Status LoadRecordInfo(std::span<const size_t> positions);
-  // Calls `visit(Staged&, const std::optional<RecordView>&) -> Status` for each point in order,
-  // with its current record. Reads the records in small batches.
+  // Calls `visit(StagedPoint&, const std::optional<RecordView>&) -> Status` for each point in
+  // order, with its current record. Reads the records in small batches.
   template <typename Visit>
   Status VisitRecords(std::span<const size_t> positions, Visit&& visit);
   // Returns false if there is no need to look the point up in the store.
-  bool MayBeStored(const Staged& point) const;
+  bool MayBeStored(const StagedPoint& point) const;
 
-  void PutVector(const Staged& point, size_t number, const NamedVector& vector);
-  void DeleteVector(const Staged& point, size_t number);
+  void PutVector(const StagedPoint& point, size_t number, const NamedVector& vector);
+  void DeleteVector(const StagedPoint& point, size_t number);
   // `payload` must not point into the batch.
-  void Put(Staged& point, const RecordHeader& header, std::string_view payload);
-  void Remove(Staged& point);
+  void Put(StagedPoint& point, const RecordHeader& header, std::string_view payload);
+  void Remove(StagedPoint& point);
   // Removes the point's current record, if any, from the state hash and the counters.
-  void SubtractFromState(const Staged& point);
+  void SubtractFromState(const StagedPoint& point);
 
   const Store& store_;
   const PointIndex& index_;
@@ -184,7 +186,7 @@ class WriteStage {
   NullMember null_member_ = NullMember::kRemoves;
   std::string json_condition_;
   FilterVersion filter_version_ = FilterVersion::kCurrent;
-  std::vector<Staged> points_;
+  std::vector<StagedPoint> points_;
   size_t vector_bytes_ = 0;                         // Total size of the staged vectors.
   absl::flat_hash_map<PointId, size_t> positions_;  // Index into points_.
 };

@@ -18,7 +18,7 @@ namespace vectron::shard {
 namespace {
 
 struct ModelIdSets final : IdSets {
-  explicit ModelIdSets(const Model::IdSets& spec) : sets(spec) {}
+  explicit ModelIdSets(const Model::IdSets& model_sets) : sets(model_sets) {}
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override {
     const auto found = sets.find(set);
     if (found == sets.end()) return IdSetNotFound(set);
@@ -83,7 +83,7 @@ struct ModelWriter {
       if (!Passes(id, op.condition)) continue;
       Model::Stored& stored = points->at(id);
       for (const NamedVector& vector : vectors) {
-        Drop(vector.name, &stored.point);
+        RemoveNamedVector(vector.name, &stored.point);
         stored.point.vectors.push_back(vector);
       }
       stored.version = version;
@@ -97,12 +97,12 @@ struct ModelWriter {
       if (!points->contains(id)) return MakeError(Reason::kPointNotFound, "missing");
     }
     for (const PointId& id : ids) {
-      for (const std::string& name : op.names) Drop(name, &points->at(id).point);
+      for (const std::string& name : op.names) RemoveNamedVector(name, &points->at(id).point);
       points->at(id).version = version;
     }
     return ids.size();
   }
-  static void Drop(const std::string& name, Point* point) {
+  static void RemoveNamedVector(const std::string& name, Point* point) {
     std::erase_if(point->vectors, [&](const auto& vector) { return vector.name == name; });
   }
   StatusOr<uint64_t> operator()(const DeletePoints& op) const {
@@ -240,7 +240,7 @@ void ShardFixture::Start() {
 }
 
 void ShardFixture::Replay() {
-  // Apply a few entries at a time, as the host does.
+  // Apply a few entries at a time, as the Raft host does.
   while (shard_->AppliedIndex() < last()) {
     const uint64_t first = shard_->AppliedIndex().value() + 1;
     const auto applied = ApplyLog(first, std::min<uint64_t>(first + 6, last().value()));
@@ -306,7 +306,7 @@ void ShardFixture::MakeDurable() {
   ASSERT_GE(shard_->DurableIndex(), applied);
 }
 
-void ShardFixture::LinkAll() {
+void ShardFixture::IndexAllVectors() {
   while (shard_->Stats().unindexed_vector_count > 0) shard_->DoIndexWork(64);
 }
 

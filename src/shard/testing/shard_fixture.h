@@ -65,12 +65,13 @@ class ShardFixture : public ::testing::Test {
 
   // Waits until all applied entries are durable.
   void MakeDurable();
-  void LinkAll();
+  // Inserts all unindexed vectors into the HNSW graphs.
+  void IndexAllVectors();
 
   // Checks that the shard's store and index match the model exactly.
   void ExpectEqualToModel(const Shard& shard) const;
   void ExpectEqualToModel() const { ExpectEqualToModel(*shard_); }
-  // The parts of that check for id sets and for the sparse vector.
+  // The parts of ExpectEqualToModel that check the id sets and the sparse vector.
   void ExpectIdSetsEqualToModel(const Shard& shard) const;
   void ExpectSparseEqualToModel(const Shard& shard) const;
   std::vector<Record> ScrollAll(const Shard& shard) const;
