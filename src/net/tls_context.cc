@@ -13,17 +13,18 @@
 namespace vectron::net {
 namespace {
 
-// The slot of an SSL object that holds the server's ALPN name.
-int ProtocolSlot() {
-  static const int slot = SSL_get_ex_new_index(0, nullptr, nullptr, nullptr, nullptr);
-  return slot;
+// Returns the ex_data index under which an SSL object stores the server's ALPN name.
+int AlpnExDataIndex() {
+  static const int ex_data_index = SSL_get_ex_new_index(0, nullptr, nullptr, nullptr, nullptr);
+  return ex_data_index;
 }
 
 // `offered` is a list of length-prefixed names (RFC 7301, section 3.1), which OpenSSL has
 // validated.
 int SelectProtocol(SSL* ssl, const unsigned char** selected, unsigned char* selected_bytes,
                    const unsigned char* offered, unsigned offered_bytes, void* /*argument*/) {
-  const std::string_view supported = static_cast<const char*>(SSL_get_ex_data(ssl, ProtocolSlot()));
+  const std::string_view supported =
+      static_cast<const char*>(SSL_get_ex_data(ssl, AlpnExDataIndex()));
   for (unsigned at = 0; at < offered_bytes; at += 1 + offered[at]) {
     *selected = offered + at + 1;
     *selected_bytes = offered[at];
@@ -114,7 +115,7 @@ SSL* TlsContext::NewSession(const char* protocol, const std::string& server_name
   if (ssl == nullptr) return nullptr;
   const bool is_set_up =
       server_name.empty()
-          ? SSL_set_ex_data(ssl, ProtocolSlot(), const_cast<char*>(protocol)) == 1
+          ? SSL_set_ex_data(ssl, AlpnExDataIndex(), const_cast<char*>(protocol)) == 1
           : SetUpClient(ssl, protocol, peer_name_.empty() ? server_name : peer_name_);
   if (is_set_up && (peer_name_.empty() || RequireExactName(ssl, peer_name_))) return ssl;
   SSL_free(ssl);

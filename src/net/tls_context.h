@@ -23,7 +23,7 @@ struct TlsCredentials {
   // A server rejects clients without a certificate from `trusted_roots`, which must then be set.
   bool requires_client_certificate = false;
   // If set, the other side's certificate must list exactly this DNS name, whether it is the server
-  // or the client. It replaces the name that a client dials.
+  // or the client. A client verifies this name instead of the host name that it connects to.
   std::string peer_name;
 
   bool operator==(const TlsCredentials&) const = default;

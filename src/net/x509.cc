@@ -67,7 +67,7 @@ int64_t UnixSecondsOf(const ASN1_TIME* time) {
   return ASN1_TIME_to_tm(time, &parts) == 1 ? timegm(&parts) : 0;
 }
 
-Validity ValidityOfOne(const X509* certificate) {
+Validity CertificateValidity(const X509* certificate) {
   return {UnixSecondsOf(X509_get0_notBefore(certificate)),
           UnixSecondsOf(X509_get0_notAfter(certificate))};
 }
@@ -83,8 +83,9 @@ bool IsCertificateDnsName(std::string_view name) {
 }
 
 // Creates a key and a certificate for it. Without an issuer, the certificate is self-signed.
-StatusOr<KeyPair> SignNewKey(const std::string& common_name, Validity validity,
-                             const X509Extensions& extensions, X509* issuer, EVP_PKEY* issuer_key) {
+StatusOr<KeyPair> CreateKeyAndCertificate(const std::string& common_name, Validity validity,
+                                          const X509Extensions& extensions, X509* issuer,
+                                          EVP_PKEY* issuer_key) {
   const X509KeyPtr key(EVP_EC_gen("P-256"), EVP_PKEY_free);
   const X509Ptr certificate(X509_new(), X509_free);
   const std::shared_ptr<BIGNUM> serial(BN_new(), BN_free);
@@ -130,24 +131,24 @@ StatusOr<KeyPair> CreateAuthority(Validity validity) {
   if (RAND_bytes(reinterpret_cast<unsigned char*>(&suffix), sizeof(suffix)) != 1) {
     return Internal("cannot generate random bytes: " + TakeOpenSslError());
   }
-  return SignNewKey(fmt::format("Vectron CA {:08x}", suffix), validity,
-                    {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
-                     {NID_key_usage, "critical,keyCertSign,cRLSign"},
-                     {NID_subject_key_identifier, "hash"}},
-                    nullptr, nullptr);
+  return CreateKeyAndCertificate(fmt::format("Vectron CA {:08x}", suffix), validity,
+                                 {{NID_basic_constraints, "critical,CA:TRUE,pathlen:0"},
+                                  {NID_key_usage, "critical,keyCertSign,cRLSign"},
+                                  {NID_subject_key_identifier, "hash"}},
+                                 nullptr, nullptr);
 }
 
 StatusOr<KeyPair> IssueCertificate(const KeyPair& authority, const std::vector<std::string>& names,
                                    Validity validity) {
   if (names.empty()) return InvalidArgument("a certificate needs at least one name");
-  std::string alternatives;
+  std::string subject_alt_names;
   for (const std::string& name : names) {
     const bool is_ip = IsIpAddress(name);
     if (!is_ip && !IsCertificateDnsName(name)) {
       return InvalidArgument(fmt::format("'{}' is not a DNS name or an IP address", name));
     }
-    alternatives +=
-        fmt::format("{}{}:{}", alternatives.empty() ? "" : ",", is_ip ? "IP" : "DNS", name);
+    subject_alt_names +=
+        fmt::format("{}{}:{}", subject_alt_names.empty() ? "" : ",", is_ip ? "IP" : "DNS", name);
   }
   VECTRON_ASSIGN_OR_RETURN(const std::vector<X509Ptr> bundle,
                            ParseCertificates(authority.certificate));
@@ -163,27 +164,28 @@ StatusOr<KeyPair> IssueCertificate(const KeyPair& authority, const std::vector<s
   });
   ERR_clear_error();
   if (issuer == bundle.end()) return InvalidArgument("the CA's key matches no CA certificate");
-  if (ValidityOfOne(issuer->get()).not_after < validity.not_after) {
+  if (CertificateValidity(issuer->get()).not_after < validity.not_after) {
     return InvalidArgument("the certificate would outlive its CA: shorten it, or use a new CA");
   }
-  return SignNewKey(names.front().substr(0, kCommonNameBytesMax), validity,
-                    {{NID_basic_constraints, "critical,CA:FALSE"},
-                     {NID_key_usage, "critical,digitalSignature"},
-                     {NID_ext_key_usage, "serverAuth,clientAuth"},
-                     {NID_subject_key_identifier, "hash"},
-                     {NID_authority_key_identifier, "keyid,issuer"},
-                     {NID_subject_alt_name, alternatives}},
-                    issuer->get(), key.get());
+  return CreateKeyAndCertificate(names.front().substr(0, kCommonNameBytesMax), validity,
+                                 {{NID_basic_constraints, "critical,CA:FALSE"},
+                                  {NID_key_usage, "critical,digitalSignature"},
+                                  {NID_ext_key_usage, "serverAuth,clientAuth"},
+                                  {NID_subject_key_identifier, "hash"},
+                                  {NID_authority_key_identifier, "keyid,issuer"},
+                                  {NID_subject_alt_name, subject_alt_names}},
+                                 issuer->get(), key.get());
 }
 
 StatusOr<Validity> ValidityOf(std::string_view chain) {
   VECTRON_ASSIGN_OR_RETURN(const std::vector<X509Ptr> certificates, ParseCertificates(chain));
-  Validity all{0, std::numeric_limits<int64_t>::max()};
+  Validity overlap{0, std::numeric_limits<int64_t>::max()};
   for (const X509Ptr& certificate : certificates) {
-    const Validity one = ValidityOfOne(certificate.get());
-    all = {std::max(all.not_before, one.not_before), std::min(all.not_after, one.not_after)};
+    const Validity period = CertificateValidity(certificate.get());
+    overlap = {std::max(overlap.not_before, period.not_before),
+               std::min(overlap.not_after, period.not_after)};
   }
-  return all;
+  return overlap;
 }
 
 StatusOr<Validity> VerifyOwnCertificate(const TlsCredentials& credentials, int64_t now) {
@@ -219,7 +221,7 @@ StatusOr<Validity> VerifyOwnCertificate(const TlsCredentials& credentials, int64
                       X509_verify_cert_error_string(X509_STORE_CTX_get_error(check.get()))));
     }
     STACK_OF(X509)* const verified = X509_STORE_CTX_get0_chain(check.get());
-    root_validity = ValidityOfOne(sk_X509_value(verified, sk_X509_num(verified) - 1));
+    root_validity = CertificateValidity(sk_X509_value(verified, sk_X509_num(verified) - 1));
   }
   return root_validity;
 }

@@ -31,8 +31,9 @@ struct Validity {
 StatusOr<KeyPair> CreateAuthority(Validity validity);
 
 // Issues a certificate for TLS servers and clients with a new ECDSA P-256 key. `names` are DNS
-// names or IP addresses. `authority.certificate` may be a bundle, in which case the certificate
-// that matches the key signs. Fails if that one expires before `validity.not_after`.
+// names or IP addresses. `authority.certificate` may be a bundle, in which case the issuer is the
+// CA certificate that matches `authority.private_key`. Fails if the issuer expires before
+// `validity.not_after`.
 StatusOr<KeyPair> IssueCertificate(const KeyPair& authority, const std::vector<std::string>& names,
                                    Validity validity);
 

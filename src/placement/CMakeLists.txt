@@ -1,4 +1,5 @@
-# No search or write runs this code, but the simulation tests spend their time in it.
+# Placement is not on the search or write path, so it is built as COLD. Test builds are the
+# exception, because the simulation tests spend most of their time in this code.
 set(cold)
 if(NOT VECTRON_BUILD_TESTS)
   set(cold COLD)

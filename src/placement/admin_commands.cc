@@ -42,7 +42,7 @@ std::string NameOf(const Group& group) {
 }
 
 // Checks that a membership change can start now.
-Status CheckStable(const Group& group) {
+Status CheckCanChangeMembership(const Group& group) {
   if (group.is_changing()) {
     return MakeError(
         Reason::kUnavailable,
@@ -87,7 +87,8 @@ StatusOr<AdminPlan> PlanChange(const cluster::ChangeSettings& change, const Clus
   if (found == view.catalog().collections.end()) return CollectionNotFound(name);
   const cluster::CollectionSettings current{found->second.config, found->second.attributes};
   if (current == change.to) {
-    // A retry. It changes nothing, but must wait for the fence like the first attempt.
+    // This is a retry of a change that was already applied. It changes nothing, but must still wait
+    // for fencing to complete, like the first attempt.
     return AdminPlan{ChangeSettings{current, current}, {}};
   }
   if (current == change.from) return AdminPlan{change, {}};
@@ -154,7 +155,7 @@ StatusOr<AdminPlan> PlanChange(const cluster::MoveReplica& change, const Cluster
         fmt::format("node {} already has a replica of {}", change.to.value(), NameOf(*group)));
   }
   VECTRON_RETURN_IF_ERROR(CheckCanHost(*group, *to));
-  VECTRON_RETURN_IF_ERROR(CheckStable(*group));
+  VECTRON_RETURN_IF_ERROR(CheckCanChangeMembership(*group));
   UpdateReplicas update;
   update.changes = {{group->group, group->conf_version, {change.to}, {source->info.replica}}};
   return AdminPlan{std::move(update), Pin{change.shard, {}}};
@@ -193,11 +194,11 @@ StatusOr<AdminPlan> PlanChange(const cluster::RemoveNode& change, const ClusterV
   const auto is_on_node = [&](const Group& group) {
     return ReplicaOn(group, change.node) != nullptr;
   };
-  const auto used = std::find_if(view.groups().begin(), view.groups().end(), is_on_node);
-  if (node->alive && used != view.groups().end()) {
+  const auto hosted_group = std::find_if(view.groups().begin(), view.groups().end(), is_on_node);
+  if (node->alive && hosted_group != view.groups().end()) {
     return InvalidArgument(fmt::format(
         "node {} is alive and still has replicas, including one of {}: drain it first, or stop it",
-        change.node.value(), NameOf(*used)));
+        change.node.value(), NameOf(*hosted_group)));
   }
   VECTRON_RETURN_IF_ERROR(CheckSafeToRemove(view, change.node));
   return AdminPlan{
@@ -222,7 +223,7 @@ Status CheckQuorumLost(const Group& group, const ClusterView& view) {
   size_t live = 0;
   for (const Replica& replica : group.replicas) {
     const ClusterView::Node& node = view.nodes()[replica.node];
-    // The node is only presumed alive by a new placement leader.
+    // A new placement leader presumes that a node is alive before it has received a heartbeat.
     if (node.alive && !node.confirmed_alive) {
       return MakeError(
           Reason::kUnavailable,
@@ -240,7 +241,7 @@ Status CheckQuorumLost(const Group& group, const ClusterView& view) {
       group.leader.has_value() ? "a leader" : "a quorum of live replicas, on nodes" + live_nodes));
 }
 
-std::string DescribeLoss(const Group& group, const Replica& survivor) {
+std::string DataLossWarning(const Group& group, const Replica& survivor) {
   std::string others;
   for (const Replica& replica : group.replicas) {
     if (&replica == &survivor) continue;
@@ -266,7 +267,7 @@ StatusOr<AdminPlan> PlanChange(const cluster::RecoverShard& change, const Cluste
                     "directory, or drop the collection",
                     NameOf(*group)));
   }
-  if (!change.accept_data_loss) return InvalidArgument(DescribeLoss(*group, *survivor));
+  if (!change.accept_data_loss) return InvalidArgument(DataLossWarning(*group, *survivor));
   return AdminPlan{RecoverShard{change.shard, group->conf_version, survivor->info.replica}, {}};
 }
 
@@ -276,7 +277,7 @@ StatusOr<AdminPlan> PlanChange(const cluster::AddPlacementMember& change, const 
   const Replica* current = ReplicaOn(group, change.node);
   if (current != nullptr && !current->is_leaving()) return AdminPlan{};
   VECTRON_RETURN_IF_ERROR(CheckCanHost(group, *node));
-  VECTRON_RETURN_IF_ERROR(CheckStable(group));
+  VECTRON_RETURN_IF_ERROR(CheckCanChangeMembership(group));
   const auto size = static_cast<uint32_t>(group.replicas.size() + 1);
   if (size > kPlacementSizeMax) {
     return InvalidArgument(
@@ -293,7 +294,7 @@ StatusOr<AdminPlan> PlanChange(const cluster::RemovePlacementMember& change,
   const Group& group = view.groups().front();
   const Replica* replica = ReplicaOn(group, change.node);
   if (replica == nullptr || replica->is_leaving()) return AdminPlan{};
-  VECTRON_RETURN_IF_ERROR(CheckStable(group));
+  VECTRON_RETURN_IF_ERROR(CheckCanChangeMembership(group));
   if (group.replicas.size() == 1) {
     return InvalidArgument(
         fmt::format("node {} is the last member of the placement group, which stores the cluster "

@@ -16,13 +16,14 @@ namespace vectron::placement {
 struct AdminPlan {
   // The command to propose; unset if the cluster is already in the requested state.
   std::optional<decltype(Command::body)> command;
-  // Takes effect once the command, if any, has been applied.
+  // Keeps the scheduler from undoing a manual move or leadership transfer. Takes effect once the
+  // command, if any, has been applied.
   std::optional<Pin> pin;
 };
 
-// Validates an admin command and plans it. Pure. Errors describe the problem and the remedy:
-// COLLECTION_NOT_FOUND or INVALID_ARGUMENT if the command is impossible or would lose data or a
-// quorum, and UNAVAILABLE if it may succeed later.
+// Validates an admin command and plans it, without side effects. Errors describe the problem and
+// the remedy: COLLECTION_NOT_FOUND or INVALID_ARGUMENT if the command is impossible or would lose
+// data or a quorum, and UNAVAILABLE if it may succeed later.
 StatusOr<AdminPlan> PlanAdminCommand(const cluster::ClusterChange& change, const ClusterView& view);
 
 // Returns an error if immediately and permanently removing `node` would leave a group without a

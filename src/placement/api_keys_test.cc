@@ -9,31 +9,31 @@
 namespace vectron::placement {
 namespace {
 
-ApiKey ReadKey(const std::string& name) {
+ApiKey ReadOnlyKey(const std::string& name) {
   return {.name = name, .secret_hash = HashApiKeySecret(name), .rights = {.global = Access::kRead}};
 }
 
 TEST(ApiKeysTest, MapHasKeyFromCreationUntilRevocation) {
   Catalog catalog = testing::ClusterOf(1);
-  const ApiKey key = ReadKey("app");
-  const uint64_t created = testing::ApplyOk({1, CreateApiKey{key}}, &catalog).map_version;
+  const ApiKey key = ReadOnlyKey("app");
+  const uint64_t created_version = testing::ApplyOk({1, CreateApiKey{key}}, &catalog).map_version;
   EXPECT_EQ(MakeClusterMap(catalog)->api_keys.at(key.secret_hash), key);
-  EXPECT_EQ(testing::ApplyOk({1, CreateApiKey{key}}, &catalog).map_version, created);
-  EXPECT_GT(testing::ApplyOk({1, RevokeApiKey{"app"}}, &catalog).map_version, created);
+  EXPECT_EQ(testing::ApplyOk({1, CreateApiKey{key}}, &catalog).map_version, created_version);
+  EXPECT_GT(testing::ApplyOk({1, RevokeApiKey{"app"}}, &catalog).map_version, created_version);
   EXPECT_TRUE(MakeClusterMap(catalog)->api_keys.empty());
 }
 
 TEST(ApiKeysTest, RejectsConflictsInvalidKeysAndUnknownNames) {
   Catalog catalog = testing::ClusterOf(1);
-  testing::ApplyOk({1, CreateApiKey{ReadKey("app")}}, &catalog);
+  testing::ApplyOk({1, CreateApiKey{ReadOnlyKey("app")}}, &catalog);
   const Catalog before = catalog;
-  ApiKey same_name = ReadKey("other");
+  ApiKey same_name = ReadOnlyKey("other");
   same_name.name = "app";
-  ApiKey same_secret = ReadKey("app");
+  ApiKey same_secret = ReadOnlyKey("app");
   same_secret.name = "other";
   for (const Command& command :
        {Command{1, CreateApiKey{same_name}}, Command{1, CreateApiKey{same_secret}},
-        Command{1, CreateApiKey{ReadKey("a b")}}, Command{1, RevokeApiKey{"ap"}}}) {
+        Command{1, CreateApiKey{ReadOnlyKey("a b")}}, Command{1, RevokeApiKey{"ap"}}}) {
     EXPECT_EQ(ReasonOf(ApplyCommand(command, &catalog).status()), Reason::kInvalidArgument);
   }
   EXPECT_EQ(catalog, before);
@@ -42,9 +42,9 @@ TEST(ApiKeysTest, RejectsConflictsInvalidKeysAndUnknownNames) {
 TEST(ApiKeysTest, LimitsTheNumberOfKeys) {
   Catalog catalog = testing::ClusterOf(1);
   for (size_t i = 0; i < kApiKeysMax; ++i) {
-    catalog.api_keys[std::to_string(i)] = ReadKey(std::to_string(i));
+    catalog.api_keys[std::to_string(i)] = ReadOnlyKey(std::to_string(i));
   }
-  EXPECT_EQ(ReasonOf(ApplyCommand({1, CreateApiKey{ReadKey("app")}}, &catalog).status()),
+  EXPECT_EQ(ReasonOf(ApplyCommand({1, CreateApiKey{ReadOnlyKey("app")}}, &catalog).status()),
             Reason::kLimitExceeded);
 }
 
@@ -64,13 +64,14 @@ TEST(ApiKeysTest, LogAndCheckpointKeepEveryField) {
   EXPECT_EQ(DecodeCommand(EncodeCommand(revoke)).value(), revoke);
 }
 
-TEST(ApiKeysTest, RequiresTheClusterVersion) {
+TEST(ApiKeysTest, RequiresClusterVersionWithApiKeySupport) {
   testing::SimulatedCluster cluster(testing::SimulatedCluster::Options{});
-  EXPECT_EQ(ReasonOf(cluster.RunAdminCommand(CreateApiKey{ReadKey("app")})), Reason::kUnsupported);
+  EXPECT_EQ(ReasonOf(cluster.RunAdminCommand(CreateApiKey{ReadOnlyKey("app")})),
+            Reason::kUnsupported);
   RegisterNode upgraded = testing::Registration(1);
   upgraded.info.versions = kSupportedVersions;
   cluster.Apply(upgraded);
-  EXPECT_TRUE(cluster.RunAdminCommand(CreateApiKey{ReadKey("app")}).ok());
+  EXPECT_TRUE(cluster.RunAdminCommand(CreateApiKey{ReadOnlyKey("app")}).ok());
   EXPECT_TRUE(cluster.catalog().api_keys.contains("app"));
 }
 

@@ -27,14 +27,14 @@ class TcpProxy {
  public:
   explicit TcpProxy(uint16_t to_port) : to_port_(to_port) {
     listener_ = net::OwnedFd(socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0));
-    sockaddr_in at{};
-    at.sin_family = AF_INET;
-    at.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
-    socklen_t length = sizeof(at);
-    auto* raw = reinterpret_cast<sockaddr*>(&at);
+    sockaddr_in bind_address{};
+    bind_address.sin_family = AF_INET;
+    bind_address.sin_addr.s_addr = htonl(INADDR_LOOPBACK);
+    socklen_t length = sizeof(bind_address);
+    auto* raw = reinterpret_cast<sockaddr*>(&bind_address);
     VECTRON_CHECK(bind(listener_.get(), raw, length) == 0 && listen(listener_.get(), 64) == 0);
     VECTRON_CHECK(getsockname(listener_.get(), raw, &length) == 0);
-    address_ = "127.0.0.1:" + std::to_string(ntohs(at.sin_port));
+    address_ = "127.0.0.1:" + std::to_string(ntohs(bind_address.sin_port));
     thread_ = std::make_unique<Thread>("proxy", ThreadPriority::kNormal, [this] { Run(); });
   }
   ~TcpProxy() {
@@ -53,7 +53,7 @@ class TcpProxy {
   }
   // Closes all connections.
   void Break() {
-    RunOnProxyThread([this] { pairs_.clear(); });
+    RunOnProxyThread([this] { connections_.clear(); });
   }
   // Closes all connections after every `bytes` sent to the server, up to `times` times.
   void BreakAfter(size_t bytes, int times = 1) {
@@ -68,45 +68,45 @@ class TcpProxy {
   size_t sent_bytes() const { return sent_bytes_; }
 
  private:
-  struct Pair {
+  struct ProxiedConnection {
     net::OwnedFd client;
     net::OwnedFd server;
   };
 
-  // Runs `change` on the proxy thread and waits for it to finish.
-  void RunOnProxyThread(std::function<void()> change) {
+  // Runs `action` on the proxy thread and waits for it to finish.
+  void RunOnProxyThread(std::function<void()> action) {
     MutexLock lock(mutex_);
-    change_ = std::move(change);
+    pending_action_ = std::move(action);
     eventfd_write(wake_.get(), 1);
-    while (change_ != nullptr) done_.Wait(mutex_);
+    while (pending_action_ != nullptr) done_.Wait(mutex_);
   }
 
   void Run() {
     while (!stop_requested_) {
       std::vector<pollfd> polled = {{wake_.get(), POLLIN, 0}, {listener_.get(), POLLIN, 0}};
       if (!is_stalled_) {
-        for (const Pair& pair : pairs_) {
-          polled.push_back({pair.client.get(), POLLIN, 0});
-          polled.push_back({pair.server.get(), POLLIN, 0});
+        for (const ProxiedConnection& connection : connections_) {
+          polled.push_back({connection.client.get(), POLLIN, 0});
+          polled.push_back({connection.server.get(), POLLIN, 0});
         }
       }
       poll(polled.data(), polled.size(), -1);
       size_t i = 2;
-      for (auto pair = pairs_.begin(); i < polled.size(); i += 2) {
+      for (auto connection = connections_.begin(); i < polled.size(); i += 2) {
         const bool keep_open =
-            (polled[i].revents == 0 || Forward(pair->client, pair->server, true)) &&
-            (polled[i + 1].revents == 0 || Forward(pair->server, pair->client, false));
-        pair = keep_open ? std::next(pair) : pairs_.erase(pair);
+            (polled[i].revents == 0 || Forward(connection->client, connection->server, true)) &&
+            (polled[i + 1].revents == 0 || Forward(connection->server, connection->client, false));
+        connection = keep_open ? std::next(connection) : connections_.erase(connection);
       }
-      if (break_requested_) pairs_.clear();
+      if (break_requested_) connections_.clear();
       break_requested_ = false;
       if (polled[1].revents != 0) Accept();
       if (polled[0].revents != 0) {
         eventfd_t ignored = 0;
         eventfd_read(wake_.get(), &ignored);
         MutexLock lock(mutex_);
-        if (change_ != nullptr) change_();
-        change_ = nullptr;
+        if (pending_action_ != nullptr) pending_action_();
+        pending_action_ = nullptr;
         done_.NotifyAll();
       }
     }
@@ -118,7 +118,7 @@ class TcpProxy {
     ++connection_count_;
     net::OwnedFd server = Connect(to_port_);
     // If the server is unreachable, the client connection is closed immediately.
-    if (server) pairs_.push_back({std::move(client), std::move(server)});
+    if (server) connections_.push_back({std::move(client), std::move(server)});
   }
 
   bool Forward(const net::OwnedFd& from, const net::OwnedFd& to, bool is_to_server) {
@@ -147,10 +147,10 @@ class TcpProxy {
 
   Mutex mutex_;
   CondVar done_;
-  std::function<void()> change_ ABSL_GUARDED_BY(mutex_);
+  std::function<void()> pending_action_ ABSL_GUARDED_BY(mutex_);
 
   // Accessed only by the proxy thread.
-  std::list<Pair> pairs_;
+  std::list<ProxiedConnection> connections_;
   bool is_stalled_ = false;
   bool stop_requested_ = false;
   bool break_requested_ = false;
