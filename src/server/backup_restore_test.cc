@@ -26,7 +26,7 @@ using ::testing::ElementsAre;
 using ::testing::IsEmpty;
 using ::testing::SizeIs;
 
-// Workers 1 to `node_count`. Node 1 also runs placement, the gateway and the engine.
+// Workers 1 to `node_count`. Node 1 also runs placement, the gateway and the backup engine.
 class BackupCluster {
  public:
   BackupCluster(uint64_t node_count, const std::string& target_dir)
@@ -96,7 +96,7 @@ class BackupCluster {
                [this](auto done) { placement_->GetMap(SecondsFromNow(30), std::move(done)); })
         .value();
   }
-  Status CreateUnchecked(const CollectionConfig& config) {
+  Status CreateViaPlacement(const CollectionConfig& config) {
     return SyncCall<cluster::CollectionInfo>([&](auto done) {
              placement_->CreateCollection({config, {R"({"owner":"x"})", ""}}, SecondsFromNow(30),
                                           std::move(done));
@@ -114,7 +114,7 @@ class BackupCluster {
         [&](auto done) { gateway->Write(name, op, {}, std::move(done)); });
     return report.ok() ? report->status : report.status();
   }
-  // Returns all points, or the ids in a set.
+  // Returns all points or, if `id_set` is given, only the ids in that id set.
   std::vector<Point> Scroll(const std::string& name, const std::string& id_set = "") {
     const auto report = SyncCall<gateway::RecordsReport>([&](auto done) {
       gateway->Scroll(name, {.limit = 1000, .id_set = id_set}, {id_set.empty(), id_set.empty()}, {},
@@ -201,7 +201,7 @@ class BackupRestoreTest : public ::testing::Test {
   // Creates the collection "books" and backs it up as "first".
   void FillAndBackUp(BackupCluster& cluster, uint32_t replication_factor,
                      uint32_t total_shard_count = 2) {
-    ASSERT_EQ(cluster.CreateUnchecked(Config("books", replication_factor)), OkStatus());
+    ASSERT_EQ(cluster.CreateViaPlacement(Config("books", replication_factor)), OkStatus());
     for (uint64_t id = 0; id < 200; ++id) points_.push_back(MakePoint(id));
     points_[5].vectors.clear();
     ASSERT_EQ(cluster.Write("books", UpsertPoints{points_}), OkStatus());
@@ -216,7 +216,7 @@ class BackupRestoreTest : public ::testing::Test {
     }
     ASSERT_EQ(cluster.Change(cluster::ChangeAliases{{{"live", "books"}}}), OkStatus());
     const backup::JobInfo job =
-        cluster.Run(&Service::Create, {.backup = first_, .label = "nightly"});
+        cluster.Run(&Service::Create, {.backup = first_backup_, .label = "nightly"});
     ASSERT_EQ(job.error, OkStatus());
     EXPECT_EQ(job.done_bytes, job.total_bytes);
     EXPECT_EQ(job.done_shard_count, total_shard_count);
@@ -235,9 +235,9 @@ class BackupRestoreTest : public ::testing::Test {
   }
 
   testing::TempDir target_;
-  const backup::BackupRef first_{"", "first"};
+  const backup::BackupRef first_backup_{"", "first"};
   std::vector<Point> points_;
-  uint64_t first_reused_bytes_ = 0;  // Shards have some identical files.
+  uint64_t first_reused_bytes_ = 0;  // Can be nonzero because shards have identical files.
 };
 
 TEST_F(BackupRestoreTest, RestoresIntoALargerClusterWithMoreReplicas) {
@@ -247,7 +247,7 @@ TEST_F(BackupRestoreTest, RestoresIntoALargerClusterWithMoreReplicas) {
   }
   BackupCluster fresh(3, target_.path());
   const backup::JobInfo job =
-      fresh.Run(&Service::Restore, {.backup = first_, .replication_factor = 3});
+      fresh.Run(&Service::Restore, {.backup = first_backup_, .replication_factor = 3});
   ASSERT_EQ(job.error, OkStatus());
   EXPECT_THAT(job.warnings, IsEmpty());
   EXPECT_THAT(fresh.Map()->collections, SizeIs(1));
@@ -274,16 +274,17 @@ TEST_F(BackupRestoreTest, RestoresUnderAnotherNameOrInPlaceOfTheOriginal) {
   EXPECT_GT(second.reused_bytes, first_reused_bytes_);
   ASSERT_EQ(cluster.Write("books", DeletePoints{{PointId(1)}}), OkStatus());
 
-  const backup::JobInfo resharded =
-      cluster.Run(&Service::Restore, {.backup = first_, .new_name = "copy", .shard_count = 3});
+  const backup::JobInfo resharded = cluster.Run(
+      &Service::Restore, {.backup = first_backup_, .new_name = "copy", .shard_count = 3});
   ASSERT_EQ(resharded.error, OkStatus());
   EXPECT_THAT(resharded.warnings, ElementsAre(::testing::HasSubstr("alias 'live'")));
   EXPECT_THAT(cluster.Map()->collections.at("copy").shards, SizeIs(3));
   ExpectRestored(cluster, "copy");
 
-  EXPECT_EQ(ReasonOf(cluster.Run(&Service::Restore, {.backup = first_}).error),
+  EXPECT_EQ(ReasonOf(cluster.Run(&Service::Restore, {.backup = first_backup_}).error),
             Reason::kCollectionExists);
-  ASSERT_EQ(cluster.Run(&Service::Restore, {.backup = first_, .replace = true}).error, OkStatus());
+  ASSERT_EQ(cluster.Run(&Service::Restore, {.backup = first_backup_, .replace = true}).error,
+            OkStatus());
   EXPECT_TRUE(cluster.Scroll("live") == points_);
   ExpectRestored(cluster, "books");
 }
@@ -291,36 +292,37 @@ TEST_F(BackupRestoreTest, RestoresUnderAnotherNameOrInPlaceOfTheOriginal) {
 TEST_F(BackupRestoreTest, ACorruptBackupLeavesTheExistingCollectionUntouched) {
   BackupCluster cluster(1, target_.path());
   ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 1));
-  ASSERT_EQ(cluster.Run(&Service::Verify, first_).error, OkStatus());
-  const backup::Manifest manifest = cluster.engine->ReadManifest(first_).value();
+  ASSERT_EQ(cluster.Run(&Service::Verify, first_backup_).error, OkStatus());
+  const backup::Manifest manifest = cluster.engine->ReadManifest(first_backup_).value();
   const backup::BackupFile& file = manifest.collections[0].shards[1].files.back();
   std::ofstream(target_.Join("files/" + file.sha256)) << std::string(file.size_bytes, '?');
 
-  EXPECT_EQ(ReasonOf(cluster.Run(&Service::Verify, first_).error), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(cluster.Run(&Service::Verify, first_backup_).error), Reason::kCorruption);
   for (const uint32_t shard_count : {2, 3}) {
     const backup::JobInfo job = cluster.Run(
-        &Service::Restore, {.backup = first_, .shard_count = shard_count, .replace = true});
+        &Service::Restore, {.backup = first_backup_, .shard_count = shard_count, .replace = true});
     EXPECT_EQ(ReasonOf(job.error), Reason::kCorruption);
   }
   EXPECT_TRUE(cluster.WaitUntil([&] { return cluster.Map()->collections.size() == 1; }));
   EXPECT_TRUE(cluster.Scroll("books") == points_);
-  ASSERT_EQ(cluster.Run(&Service::Delete, first_).error, OkStatus());
+  ASSERT_EQ(cluster.Run(&Service::Delete, first_backup_).error, OkStatus());
   EXPECT_TRUE(std::filesystem::is_empty(target_.Join("files")));
 }
 
-TEST_F(BackupRestoreTest, ACorruptCollectionKeepsTheOthersFromBeingPublished) {
+TEST_F(BackupRestoreTest, OneCorruptCollectionFailsTheWholeRestore) {
   BackupCluster cluster(1, target_.path());
-  ASSERT_EQ(cluster.CreateUnchecked(Config("zines", 1)), OkStatus());
+  ASSERT_EQ(cluster.CreateViaPlacement(Config("zines", 1)), OkStatus());
   ASSERT_NO_FATAL_FAILURE(FillAndBackUp(cluster, 1, /*total_shard_count=*/4));
   ASSERT_EQ(cluster.Write("books", DeletePoints{{PointId(1)}}), OkStatus());
-  const backup::Manifest manifest = cluster.engine->ReadManifest(first_).value();
+  const backup::Manifest manifest = cluster.engine->ReadManifest(first_backup_).value();
   ASSERT_EQ(manifest.collections.at(1).settings.config.name, "zines");
   for (const backup::BackupFile& file : manifest.collections[1].shards[0].files) {
     // Table files contain the id of their database, so no other shard shares them.
     if (file.path.ends_with(".sst")) std::filesystem::remove(target_.Join("files/" + file.sha256));
   }
 
-  const backup::JobInfo job = cluster.Run(&Service::Restore, {.backup = first_, .replace = true});
+  const backup::JobInfo job =
+      cluster.Run(&Service::Restore, {.backup = first_backup_, .replace = true});
   EXPECT_EQ(ReasonOf(job.error), Reason::kCorruption);
   EXPECT_THAT(job.collections, IsEmpty());
   EXPECT_THAT(cluster.Scroll("books"), SizeIs(points_.size() - 1));
@@ -347,7 +349,7 @@ TEST_F(BackupRestoreTest, BacksUpFromAnotherReplicaWhileOneIsDown) {
 
 TEST_F(BackupRestoreTest, HidesAndDropsTheCollectionOfAnInterruptedRestore) {
   BackupCluster cluster(1, target_.path());
-  ASSERT_EQ(cluster.CreateUnchecked(Config(MakeStagingName(7), 1)), OkStatus());
+  ASSERT_EQ(cluster.CreateViaPlacement(Config(MakeStagingName(7), 1)), OkStatus());
   const auto listed = SyncCall<std::vector<cluster::CollectionInfo>>(
       [&](auto done) { cluster.gateway->ListCollections(kNoDeadline, std::move(done)); });
   EXPECT_THAT(listed.value(), IsEmpty());

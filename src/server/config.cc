@@ -78,7 +78,8 @@ std::vector<std::string> SplitCommas(std::string_view text) {
   return parts;
 }
 
-Setting Listen(std::string_view name, std::string_view help, ListenAddress ServeConfig::*field) {
+Setting ListenSetting(std::string_view name, std::string_view help,
+                      ListenAddress ServeConfig::*field) {
   return {.name = name,
           .value_name = "HOST:PORT",
           .help = help,
@@ -89,8 +90,8 @@ Setting Listen(std::string_view name, std::string_view help, ListenAddress Serve
           .show = [field](const ServeConfig& config) { return (config.*field).ToString(); }};
 }
 
-Setting Count(std::string_view name, std::string_view help, int ServeConfig::*field, int low,
-              int high) {
+Setting IntegerSetting(std::string_view name, std::string_view help, int ServeConfig::*field,
+                       int low, int high) {
   return {.name = name,
           .value_name = "N",
           .help = help,
@@ -105,7 +106,8 @@ Setting Count(std::string_view name, std::string_view help, int ServeConfig::*fi
 }
 
 template <typename T>
-Setting LimitCount(std::string_view name, std::string_view help, T Limits::*field, uint64_t high) {
+Setting IntegerLimitSetting(std::string_view name, std::string_view help, T Limits::*field,
+                            uint64_t high) {
   return {
       .name = name,
       .value_name = "N",
@@ -118,8 +120,8 @@ Setting LimitCount(std::string_view name, std::string_view help, T Limits::*fiel
       .show = [field](const ServeConfig& config) { return std::to_string(config.limits.*field); }};
 }
 
-Setting LimitBytes(std::string_view name, std::string_view help, size_t Limits::*field,
-                   uint64_t low, uint64_t high) {
+Setting ByteLimitSetting(std::string_view name, std::string_view help, size_t Limits::*field,
+                         uint64_t low, uint64_t high) {
   return {.name = name,
           .value_name = "BYTES",
           .help = help,
@@ -130,8 +132,8 @@ Setting LimitBytes(std::string_view name, std::string_view help, size_t Limits::
           .show = [field](const ServeConfig& config) { return ShowBytes(config.limits.*field); }};
 }
 
-Setting Addresses(std::string_view name, std::string_view help,
-                  std::vector<std::string> ServeConfig::*field) {
+Setting AddressListSetting(std::string_view name, std::string_view help,
+                           std::vector<std::string> ServeConfig::*field) {
   return {.name = name,
           .value_name = "HOST:PORT,...",
           .help = help,
@@ -179,8 +181,8 @@ Status ParseRoles(std::string_view value, ServeConfig* config) {
 
 std::string ShowRoles(const ServeConfig& config) {
   std::vector<std::string_view> roles;
-  for (const auto& [name, runs] : kRoles) {
-    if (config.roles.*runs) roles.push_back(name);
+  for (const auto& [name, field] : kRoles) {
+    if (config.roles.*field) roles.push_back(name);
   }
   return fmt::format("{}", fmt::join(roles, ","));
 }
@@ -191,7 +193,7 @@ Status ParseInternalListen(std::string_view value, ServeConfig* config) {
   return OkStatus();
 }
 
-Setting Flag(std::string_view name, std::string_view help, bool ServeConfig::*field) {
+Setting BoolSetting(std::string_view name, std::string_view help, bool ServeConfig::*field) {
   return {.name = name,
           .value_name = "",
           .help = help,
@@ -288,12 +290,14 @@ std::vector<Setting> ProcessSettings() {
          return OkStatus();
        },
        .show = [](const ServeConfig& config) { return config.data_dir; }},
-      Listen("http-listen",
-             "address to listen on for the REST API, metrics and health checks; port 0 picks a "
-             "free port",
-             &ServeConfig::http_listen),
-      Listen("grpc-listen", "address to listen on for the gRPC API; port 0 picks a free port",
-             &ServeConfig::grpc_listen),
+      ListenSetting(
+          "http-listen",
+          "address to listen on for the REST API, metrics and health checks; port 0 picks a "
+          "free port",
+          &ServeConfig::http_listen),
+      ListenSetting("grpc-listen",
+                    "address to listen on for the gRPC API; port 0 picks a free port",
+                    &ServeConfig::grpc_listen),
       {.name = "internal-listen",
        .value_name = "HOST:PORT",
        .help = "address to listen on for traffic from other nodes of the cluster",
@@ -309,20 +313,24 @@ std::vector<Setting> ProcessSettings() {
                                             : InvalidArgument("the port must not be 0");
        },
        .show = [](const ServeConfig&) { return std::string(); }},
-      Addresses("peers",
-                "internal addresses of the initial members of a new cluster; use the same list on "
-                "every node; a node that is not in the list joins the cluster instead",
-                &ServeConfig::peers),
-      Addresses("join", "internal addresses of one or more nodes of a running cluster to join",
-                &ServeConfig::join),
-      Addresses("discovery",
-                "addresses of load balancers in front of the nodes' internal ports; a starting "
-                "node uses them to learn its peers' IP addresses before they appear in DNS",
-                &ServeConfig::discovery),
-      Flag("rejoin",
-           "if this node was drained and removed from the cluster, erase its data directory and "
-           "join as a new node; requires --peers or --join",
-           &ServeConfig::rejoin),
+      AddressListSetting(
+          "peers",
+          "internal addresses of the initial members of a new cluster; use the same list on "
+          "every node; a node that is not in the list joins the cluster instead",
+          &ServeConfig::peers),
+      AddressListSetting("join",
+                         "internal addresses of one or more nodes of a running cluster to join",
+                         &ServeConfig::join),
+      AddressListSetting(
+          "discovery",
+          "addresses of load balancers in front of the nodes' internal ports; a starting "
+          "node uses them to learn its peers' IP addresses before they appear in DNS",
+          &ServeConfig::discovery),
+      BoolSetting(
+          "rejoin",
+          "if this node was drained and removed from the cluster, erase its data directory and "
+          "join as a new node; requires --peers or --join",
+          &ServeConfig::rejoin),
       {.name = "moved-from",
        .value_name = "HOST:PORT",
        .help = "previous advertised address of this node; confirms that it has moved to a new "
@@ -335,20 +343,22 @@ std::vector<Setting> ProcessSettings() {
                "use the same name on every node of the copy, and a new name for every copy",
        .parse = ParseCopyName,
        .show = [](const ServeConfig& config) { return config.copy_name; }},
-      Count("recover-placement",
-            "id of the surviving member from which to recover a placement group that permanently "
-            "lost its quorum; other nodes ignore it; requires --lost-nodes; 0 means no recovery",
-            &ServeConfig::recover_placement, 0, std::numeric_limits<int>::max()),
+      IntegerSetting(
+          "recover-placement",
+          "id of the surviving member from which to recover a placement group that permanently "
+          "lost its quorum; other nodes ignore it; requires --lost-nodes; 0 means no recovery",
+          &ServeConfig::recover_placement, 0, std::numeric_limits<int>::max()),
       {.name = "lost-nodes",
        .value_name = "N,...",
        .help = "ids of all permanently lost nodes, which --recover-placement removes",
        .repeatable = true,
        .parse = ParseLostNodes,
        .show = [](const ServeConfig&) { return std::string(); }},
-      Flag("accept-data-loss",
-           "perform --recover-placement; without this flag, the node only reports what could be "
-           "lost and exits",
-           &ServeConfig::accept_data_loss),
+      BoolSetting(
+          "accept-data-loss",
+          "perform --recover-placement; without this flag, the node only reports what could be "
+          "lost and exits",
+          &ServeConfig::accept_data_loss),
       {.name = "cors-origin",
        .value_name = "ORIGIN",
        .help = "origin allowed to call the REST API from a browser (CORS), e.g. "
@@ -390,10 +400,11 @@ std::vector<Setting> ProcessSettings() {
          return OkStatus();
        },
        .show = [](const ServeConfig& config) { return ShowBytes(config.disk_reserve_bytes); }},
-      Count("compaction-delay-seconds-max",
-            "maximum number of seconds until a replica with deleted or overwritten data is due for "
-            "compaction; a higher value reduces disk writes for large replicas",
-            &ServeConfig::compaction_delay_seconds_max, 1, 30 * 86'400),
+      IntegerSetting(
+          "compaction-delay-seconds-max",
+          "maximum number of seconds until a replica with deleted or overwritten data is due for "
+          "compaction; a higher value reduces disk writes for large replicas",
+          &ServeConfig::compaction_delay_seconds_max, 1, 30 * 86'400),
       {.name = "memory-limit-bytes",
        .value_name = "BYTES",
        .help = "memory limit of the process; writes that add data are rejected as usage approaches "
@@ -422,37 +433,43 @@ std::vector<Setting> ProcessSettings() {
              fmt::format("'{}' is not one of trace, debug, info, warn, error, off", value));
        },
        .show = [](const ServeConfig& config) { return config.log_level; }},
-      Count("drain-seconds",
-            "maximum number of seconds to wait for in-flight requests during shutdown",
-            &ServeConfig::drain_seconds, 0, 3600),
-      Count("shutdown-delay-seconds",
-            "number of seconds to keep serving after SIGTERM while reporting not ready, so that "
-            "load balancers can remove the node",
-            &ServeConfig::shutdown_delay_seconds, 0, 3600),
-      Count("key-staleness-seconds-max",
-            "maximum number of seconds that this node accepts named API keys without reaching "
-            "placement, which bounds how long a revoked key can work; 0 means no limit",
-            &ServeConfig::key_staleness_seconds_max, 0, 86'400),
-      Count("cluster-version-max",
-            "highest cluster version that this node supports; set it to the current version to "
-            "keep a rollback possible during an upgrade",
-            &ServeConfig::cluster_version_max, kClusterVersionMin, kClusterVersionMax),
-      Count("default-replication-factor",
-            "replication factor for collections created without one; set the same value on every "
-            "placement node; 0 uses 3 if the cluster has at least three workers, and 1 otherwise",
-            &ServeConfig::default_replication_factor, 0, kReplicationFactorMax),
-      Count("search-threads", "number of threads that run searches; 0 uses one per CPU core",
-            &ServeConfig::search_threads, 0, 1024),
-      Count("index-threads", "number of threads that build HNSW graphs; 0 uses one per CPU core",
-            &ServeConfig::index_threads, 0, 1024),
-      Flag("realtime-priority",
-           "use SCHED_FIFO for Raft and peer threads; needs CAP_SYS_NICE or RLIMIT_RTPRIO",
-           &ServeConfig::realtime_priority),
+      IntegerSetting("drain-seconds",
+                     "maximum number of seconds to wait for in-flight requests during shutdown",
+                     &ServeConfig::drain_seconds, 0, 3600),
+      IntegerSetting(
+          "shutdown-delay-seconds",
+          "number of seconds to keep serving after SIGTERM while reporting not ready, so that "
+          "load balancers can remove the node",
+          &ServeConfig::shutdown_delay_seconds, 0, 3600),
+      IntegerSetting(
+          "key-staleness-seconds-max",
+          "maximum number of seconds that this node accepts named API keys without reaching "
+          "placement, which bounds how long a revoked key can work; 0 means no limit",
+          &ServeConfig::key_staleness_seconds_max, 0, 86'400),
+      IntegerSetting(
+          "cluster-version-max",
+          "highest cluster version that this node supports; set it to the current version to "
+          "keep a rollback possible during an upgrade",
+          &ServeConfig::cluster_version_max, kClusterVersionMin, kClusterVersionMax),
+      IntegerSetting(
+          "default-replication-factor",
+          "replication factor for collections created without one; set the same value on every "
+          "placement node; 0 uses 3 if the cluster has at least three workers, and 1 otherwise",
+          &ServeConfig::default_replication_factor, 0, kReplicationFactorMax),
+      IntegerSetting("search-threads",
+                     "number of threads that run searches; 0 uses one per CPU core",
+                     &ServeConfig::search_threads, 0, 1024),
+      IntegerSetting("index-threads",
+                     "number of threads that build HNSW graphs; 0 uses one per CPU core",
+                     &ServeConfig::index_threads, 0, 1024),
+      BoolSetting("realtime-priority",
+                  "use SCHED_FIFO for Raft and peer threads; needs CAP_SYS_NICE or RLIMIT_RTPRIO",
+                  &ServeConfig::realtime_priority),
   };
 }
 
-Setting PemFile(std::string_view name, std::string_view help, TlsFiles ServeConfig::*files,
-                std::string TlsFiles::*field) {
+Setting PemFileSetting(std::string_view name, std::string_view help, TlsFiles ServeConfig::*files,
+                       std::string TlsFiles::*field) {
   return {.name = name,
           .value_name = "FILE",
           .help = help,
@@ -466,57 +483,64 @@ Setting PemFile(std::string_view name, std::string_view help, TlsFiles ServeConf
 
 std::vector<Setting> TlsSettings() {
   return {
-      PemFile("tls-cert",
-              "PEM certificate chain that enables TLS for REST and gRPC; reloaded when it changes",
-              &ServeConfig::client_tls, &TlsFiles::certificate),
-      PemFile("tls-key", "unencrypted PEM private key of --tls-cert", &ServeConfig::client_tls,
-              &TlsFiles::key),
-      PemFile("node-cert",
-              "PEM certificate chain that enables mutual TLS between nodes; must have the DNS name "
-              "node.vectron.internal; reloaded when it changes",
-              &ServeConfig::node_tls, &TlsFiles::certificate),
-      PemFile("node-key", "unencrypted PEM private key of --node-cert", &ServeConfig::node_tls,
-              &TlsFiles::key),
-      PemFile("node-ca-cert",
-              "PEM certificates of the CAs that sign node certificates; reloaded when it changes",
-              &ServeConfig::node_tls, &TlsFiles::ca_certificate),
-      Flag("behind-tls-proxy",
-           "allow plaintext REST and gRPC on non-loopback addresses, because a proxy terminates "
-           "TLS; an API key is still required",
-           &ServeConfig::behind_tls_proxy),
-      Flag("insecure",
-           "allow listening on non-loopback addresses without TLS, an API key or node certificates",
-           &ServeConfig::insecure),
+      PemFileSetting(
+          "tls-cert",
+          "PEM certificate chain that enables TLS for REST and gRPC; reloaded when it changes",
+          &ServeConfig::client_tls, &TlsFiles::certificate),
+      PemFileSetting("tls-key", "unencrypted PEM private key of --tls-cert",
+                     &ServeConfig::client_tls, &TlsFiles::key),
+      PemFileSetting(
+          "node-cert",
+          "PEM certificate chain that enables mutual TLS between nodes; must have the DNS name "
+          "node.vectron.internal; reloaded when it changes",
+          &ServeConfig::node_tls, &TlsFiles::certificate),
+      PemFileSetting("node-key", "unencrypted PEM private key of --node-cert",
+                     &ServeConfig::node_tls, &TlsFiles::key),
+      PemFileSetting(
+          "node-ca-cert",
+          "PEM certificates of the CAs that sign node certificates; reloaded when it changes",
+          &ServeConfig::node_tls, &TlsFiles::ca_certificate),
+      BoolSetting(
+          "behind-tls-proxy",
+          "allow plaintext REST and gRPC on non-loopback addresses, because a proxy terminates "
+          "TLS; an API key is still required",
+          &ServeConfig::behind_tls_proxy),
+      BoolSetting(
+          "insecure",
+          "allow listening on non-loopback addresses without TLS, an API key or node certificates",
+          &ServeConfig::insecure),
   };
 }
 
 std::vector<Setting> LimitSettings() {
   return {
-      LimitCount("batch-queries-max",
-                 "maximum number of queries or write operations in one request",
-                 &Limits::batch_queries_max, 65'536),
-      LimitBytes("payload-bytes-max", "maximum payload size of one point",
-                 &Limits::payload_bytes_max, 1, 64 << 20),
-      LimitCount("payload-depth-max", "maximum nesting depth of objects and arrays in a payload",
-                 &Limits::payload_depth_max, kPayloadDepthMax),
-      LimitBytes("request-bytes-max", "maximum size of one request", &Limits::request_bytes_max,
-                 1 << 10, 64 << 20),
-      LimitBytes("response-bytes-max",
-                 "maximum total size of the payloads and vectors in one response",
-                 &Limits::response_bytes_max, 1 << 10, 1 << 30),
-      LimitCount("read-work-max", "maximum number of work units that one read may consume",
-                 &Limits::read_work_max, INT64_MAX),
-      LimitCount("write-work-max",
-                 "maximum number of work units that one write may consume on one shard",
-                 &Limits::write_work_max, INT64_MAX),
-      LimitBytes("request-memory-bytes-max", "maximum working memory of one request",
-                 &Limits::request_memory_bytes_max, 1 << 20, uint64_t{1} << 40),
-      LimitBytes("total-request-memory-bytes-max",
-                 "maximum total working memory of all in-flight requests",
-                 &Limits::total_request_memory_bytes_max, 2 << 20, uint64_t{1} << 40),
-      LimitCount("connections-max",
-                 "maximum number of open client connections, counted separately for REST and gRPC",
-                 &Limits::connections_max, 1'000'000),
+      IntegerLimitSetting("batch-queries-max",
+                          "maximum number of queries or write operations in one request",
+                          &Limits::batch_queries_max, 65'536),
+      ByteLimitSetting("payload-bytes-max", "maximum payload size of one point",
+                       &Limits::payload_bytes_max, 1, 64 << 20),
+      IntegerLimitSetting("payload-depth-max",
+                          "maximum nesting depth of objects and arrays in a payload",
+                          &Limits::payload_depth_max, kPayloadDepthMax),
+      ByteLimitSetting("request-bytes-max", "maximum size of one request",
+                       &Limits::request_bytes_max, 1 << 10, 64 << 20),
+      ByteLimitSetting("response-bytes-max",
+                       "maximum total size of the payloads and vectors in one response",
+                       &Limits::response_bytes_max, 1 << 10, 1 << 30),
+      IntegerLimitSetting("read-work-max", "maximum number of work units that one read may consume",
+                          &Limits::read_work_max, INT64_MAX),
+      IntegerLimitSetting("write-work-max",
+                          "maximum number of work units that one write may consume on one shard",
+                          &Limits::write_work_max, INT64_MAX),
+      ByteLimitSetting("request-memory-bytes-max", "maximum working memory of one request",
+                       &Limits::request_memory_bytes_max, 1 << 20, uint64_t{1} << 40),
+      ByteLimitSetting("total-request-memory-bytes-max",
+                       "maximum total working memory of all in-flight requests",
+                       &Limits::total_request_memory_bytes_max, 2 << 20, uint64_t{1} << 40),
+      IntegerLimitSetting(
+          "connections-max",
+          "maximum number of open client connections, counted separately for REST and gRPC",
+          &Limits::connections_max, 1'000'000),
   };
 }
 
@@ -527,7 +551,7 @@ const Setting* FindSetting(std::string_view name) {
   return nullptr;
 }
 
-StatusOr<std::vector<std::string>> FileValue(const Setting& setting, const YAML::Node& node) {
+StatusOr<std::vector<std::string>> ParseYamlValues(const Setting& setting, const YAML::Node& node) {
   std::vector<std::string> values;
   if (node.IsScalar() && !setting.repeatable) {
     values.push_back(node.Scalar());
@@ -546,7 +570,8 @@ StatusOr<std::vector<std::string>> FileValue(const Setting& setting, const YAML:
 }
 
 // For a Service called NAME, Kubernetes sets NAME_SERVICE_HOST, NAME_SERVICE_PORT* and NAME_PORT*.
-bool IsServiceLink(const std::string& name, const StringMap<std::string>& environment) {
+bool IsKubernetesServiceVariable(const std::string& name,
+                                 const StringMap<std::string>& environment) {
   for (const char* suffix : {"_SERVICE_", "_PORT"}) {
     for (size_t at = name.find(suffix); at != std::string::npos; at = name.find(suffix, at + 1)) {
       if (environment.contains(name.substr(0, at) + "_SERVICE_HOST")) return true;
@@ -566,7 +591,7 @@ StatusOr<SettingValues> ReadMapping(const std::string& path, const YAML::Node& r
     if (setting == nullptr) {
       return InvalidArgument(fmt::format("{}: unknown setting '{}'", location, key));
     }
-    auto value = FileValue(*setting, item.second);
+    auto value = ParseYamlValues(*setting, item.second);
     if (!value.ok()) return Annotate(value.status(), fmt::format("{}: {}", location, key));
     if (!values.emplace(key, *std::move(value)).second) {
       return InvalidArgument(fmt::format("{}: {} is set more than once", location, key));
@@ -651,7 +676,8 @@ StatusOr<SettingValues> ReadConfigFile(const std::string& path) {
 
 EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
   EnvironmentSettings result;
-  // The client commands read the last two, and often share the server's environment.
+  // VECTRON_CA_CERT and VECTRON_TLS_SERVER_NAME belong to the client commands, which often share
+  // the server's environment.
   StringSet known_names = {"VECTRON_CONFIG", "VECTRON_CA_CERT", "VECTRON_TLS_SERVER_NAME"};
   for (const Setting& setting : ServeSettings()) {
     const std::string name = EnvironmentName(setting.name);
@@ -663,7 +689,7 @@ EnvironmentSettings ReadEnvironment(const StringMap<std::string>& environment) {
   }
   for (const auto& [name, value] : environment) {
     if (!name.starts_with("VECTRON_") || known_names.contains(name)) continue;
-    if (!IsServiceLink(name, environment)) result.unknown.push_back(name);
+    if (!IsKubernetesServiceVariable(name, environment)) result.unknown.push_back(name);
   }
   std::sort(result.unknown.begin(), result.unknown.end());
   return result;
@@ -711,7 +737,8 @@ Status CheckCombinedSettings(ServeConfig* config) {
         "to join a running one");
   }
   const std::string self = config->advertised().ToString();
-  // Pods share one command line, so a node that is not an initial member treats --peers as --join.
+  // All pods of a Kubernetes StatefulSet share one command line, so a node that is not an initial
+  // member treats --peers as --join.
   if (!peers.empty() && !std::binary_search(peers.begin(), peers.end(), self)) {
     const bool is_stateful = config->roles.placement || config->roles.worker;
     if (is_stateful && !config->internal_listen_required && config->advertise.port == 0) {

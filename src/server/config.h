@@ -53,7 +53,8 @@ struct ServeConfig {
   std::vector<std::string> join;       // nodes of a running cluster
   std::vector<std::string> discovery;  // load balancers in front of the internal ports
   bool rejoin = false;                 // a drained and removed node restarts as a new node
-  // Whether a data directory at a new address was moved or copied. See membership/address_change.h.
+  // Declare that a data directory at a new address was moved (`moved_from`) or copied
+  // (`copy_name`). See membership/address_change.h.
   std::string moved_from;
   std::string copy_name;
   // Unsafe recovery of the placement group. See membership/placement_recovery.h.
@@ -64,8 +65,8 @@ struct ServeConfig {
   TlsFiles client_tls;            // for REST and gRPC
   TlsFiles node_tls;              // for traffic between nodes
   bool behind_tls_proxy = false;  // a proxy terminates the clients' TLS
-  bool insecure = false;          // start despite SecurityGaps
-  // The secrets themselves, even if they were given as files. Empty if not configured.
+  bool insecure = false;          // start even if SecurityGaps() is not empty
+  // The key values, also when they were read from files. Empty if not configured.
   std::string api_key;
   std::string read_only_api_key;
   std::string audit_log;  // empty: the server's log

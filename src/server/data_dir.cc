@@ -89,7 +89,7 @@ Status CheckFormat(const std::string& dir) {
 
 // Whether the directory is empty apart from LOCK and lost+found. Unrelated files in a directory
 // without FORMAT are an error.
-StatusOr<bool> IsFresh(const std::string& dir) {
+StatusOr<bool> IsUninitialized(const std::string& dir) {
   std::error_code error;
   bool has_format = false;
   std::vector<std::string> known_dirs;
@@ -104,8 +104,8 @@ StatusOr<bool> IsFresh(const std::string& dir) {
   }
   if (error) return SystemError(dir, "cannot list", error.value());
   if (has_format) return false;
-  // FORMAT is created first, so it must have been lost. A single matching directory name could be a
-  // coincidence.
+  // FORMAT is created before the subdirectories, so if they exist, FORMAT has been lost. Require
+  // two of them, because one matching name could be a coincidence.
   if (known_dirs.size() > 1) {
     std::sort(known_dirs.begin(), known_dirs.end());
     return Corruption(fmt::format("{}/FORMAT is missing, but the directory contains {}", dir,
@@ -148,8 +148,8 @@ StatusOr<std::unique_ptr<DataDir>> DataDir::Open(const std::string& path) {
   if (error) return SystemError(path, "cannot open the data directory", error.value());
   VECTRON_ASSIGN_OR_RETURN(const int lock_fd, TakeLock(absolute));
   std::unique_ptr<DataDir> dir(new DataDir(absolute, lock_fd));
-  VECTRON_ASSIGN_OR_RETURN(const bool is_fresh, IsFresh(absolute));
-  if (is_fresh) {
+  VECTRON_ASSIGN_OR_RETURN(const bool is_uninitialized, IsUninitialized(absolute));
+  if (is_uninitialized) {
     VECTRON_RETURN_IF_ERROR(WriteFileAtomically(
         absolute + "/FORMAT", fmt::format("{}{}\n", kFormatPrefix, kFormatVersion)));
   }

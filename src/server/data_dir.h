@@ -23,9 +23,9 @@ namespace vectron::server {
 // Not thread-safe.
 class DataDir {
  public:
-  // Creates the directory if it is missing and locks it. Errors: one for which IsDataDirInUse is
-  // true, INCOMPATIBLE_FORMAT, CORRUPTION, or INVALID_ARGUMENT if the directory holds something
-  // other than Vectron data.
+  // Creates the directory if it is missing and locks it. Fails if another process holds the lock
+  // (see IsDataDirInUse). Other errors: INCOMPATIBLE_FORMAT, CORRUPTION, or INVALID_ARGUMENT if the
+  // directory holds something other than Vectron data.
   static StatusOr<std::unique_ptr<DataDir>> Open(const std::string& path);
   ~DataDir();
   DataDir(const DataDir&) = delete;

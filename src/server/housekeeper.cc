@@ -94,7 +94,7 @@ Housekeeper::~Housekeeper() {
 
 void Housekeeper::Run() {
   for (uint64_t round = 0;; ++round) {
-    WatchMemory();
+    CheckMemoryPressure();
     if (round % kRoundsPerMetricsUpdate == 0) {
       UpdateMetrics();
       TrimHeap();
@@ -105,7 +105,7 @@ void Housekeeper::Run() {
   }
 }
 
-void Housekeeper::WatchMemory() {
+void Housekeeper::CheckMemoryPressure() {
   if (memory_.Pressure() != MemoryPressure::kNormal) ReleaseFreeHeap();
   const MemoryPressure pressure = memory_.Pressure();
   const uint64_t used = memory_.UsedBytes();

@@ -26,7 +26,7 @@ class Housekeeper {
   void Run();
   void UpdateMetrics();
   void TrimHeap();
-  void WatchMemory();
+  void CheckMemoryPressure();
 
   const TimePoint start_;
   const Clock* const clock_;
@@ -37,7 +37,7 @@ class Housekeeper {
   prometheus::Counter& cpu_seconds_;
   prometheus::Gauge& open_files_;
   prometheus::Gauge& uptime_seconds_;
-  // The values at the last heap trim, or the minimum observed since.
+  // Free heap and resident memory at the last heap trim, or the minimum observed since then.
   size_t trimmed_free_bytes_ = 0;
   double trimmed_resident_bytes_ = 0;
   Mutex mutex_;
