@@ -22,24 +22,24 @@ SnapshotDirectories::Directory::~Directory() {
   // The directory counts toward the limit until its disk space is freed.
   owner_->executor_->Submit([owner = owner_, path = path_] {
     RemoveNow(path);
-    owner->count_.fetch_sub(1, std::memory_order_relaxed);
+    owner->outgoing_count_.fetch_sub(1, std::memory_order_relaxed);
   });
 }
 
 SnapshotDirectories::DirectoryPtr SnapshotDirectories::TryReserve(GroupId group,
                                                                   uint64_t incarnation) {
-  if (count_.fetch_add(1, std::memory_order_relaxed) >= count_max_) {
-    count_.fetch_sub(1, std::memory_order_relaxed);
+  if (outgoing_count_.fetch_add(1, std::memory_order_relaxed) >= count_max_) {
+    outgoing_count_.fetch_sub(1, std::memory_order_relaxed);
     return nullptr;
   }
   return std::make_shared<const Directory>(
       this, fmt::format("{}/{}-{}-{}", root_, group.value(), incarnation,
-                        next_.fetch_add(1, std::memory_order_relaxed)));
+                        next_id_.fetch_add(1, std::memory_order_relaxed)));
 }
 
 StatusOr<std::string> SnapshotDirectories::Adopt(GroupId group, const std::string& path) {
   std::string adopted = fmt::format("{}/{}-arrived-{}", root_, group.value(),
-                                    next_.fetch_add(1, std::memory_order_relaxed));
+                                    next_id_.fetch_add(1, std::memory_order_relaxed));
   std::error_code error;
   std::filesystem::rename(path, adopted, error);
   if (error) return Internal(fmt::format("moving {}: {}", path, error.message()));

@@ -43,8 +43,8 @@ class SnapshotDirectories {
 
   // Reserves a new unique path without creating it. Returns null if the limit is reached.
   DirectoryPtr TryReserve(GroupId group, uint64_t incarnation);
-  // Moves a received snapshot from `path` to a unique path, which it returns. This protects it from
-  // a retransmission by a sender that missed the acknowledgment.
+  // Moves a received snapshot from `path` to a unique path, which it returns. Otherwise a sender
+  // that missed the acknowledgment could overwrite the snapshot by sending it again.
   StatusOr<std::string> Adopt(GroupId group, const std::string& path);
   // Returns true if an outgoing or incoming snapshot of the group ("<group>-...") is on disk.
   bool HasAny(GroupId group) const;
@@ -55,8 +55,8 @@ class SnapshotDirectories {
   const std::string root_;
   const int count_max_;
   Executor* const executor_;
-  std::atomic<int> count_{0};
-  std::atomic<uint64_t> next_{1};
+  std::atomic<int> outgoing_count_{0};
+  std::atomic<uint64_t> next_id_{1};
 };
 
 }  // namespace vectron::consensus

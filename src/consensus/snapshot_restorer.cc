@@ -58,9 +58,9 @@ Status SnapshotRestorer::Begin(RawNode::Ready* ready, const Membership& membersh
     return Internal("the raft core accepted a snapshot that has no files");
   }
   // Persist the term and vote now. The new commit index is valid only for the new log.
-  HardState now = restoring.hard_state;
-  now.commit = written.commit;
-  round->batch.SetHardState(group_, now);
+  HardState interim_state = restoring.hard_state;
+  interim_state.commit = written.commit;
+  round->batch.SetHardState(group_, interim_state);
   round->batch.SetPendingSnapshot(group_, restoring.snapshot);
   round->batch.RequireSync();
   round->persists.push_back({replica_, restoring.number});

@@ -55,11 +55,12 @@ class SnapshotRestorer {
 
   // Takes ownership of a received snapshot's directory while the core handles its message.
   void SetIncoming(std::string dir) { incoming_dir_ = std::move(dir); }
-  // Deletes that directory, unless Begin has taken it.
+  // Deletes the directory passed to SetIncoming, unless Begin has taken it.
   void DiscardIncoming();
 
   // Starts restoring the incoming snapshot, which the core accepted in `ready`. `membership` is the
-  // snapshot's, and `written` is the hard state in the log. An error must stop the group.
+  // snapshot's membership, and `written` is the hard state currently stored in the log. An error
+  // must stop the group.
   Status Begin(RawNode::Ready* ready, const Membership& membership, const HardState& written,
                Round* round);
   // Call when the write of step 1 or 3 is durable. After step 3, ends the restore and returns it.

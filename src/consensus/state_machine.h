@@ -46,8 +46,8 @@ class StateMachine {
   // no-op, are passed with an empty command so that the index advances. Errors:
   // - DISK_FULL: only the entries up to AppliedIndex() were applied. The host retries with the same
   //   entries until space is available.
-  // - DEADLINE_EXCEEDED: yields the thread after making some progress. The host passes the same
-  //   entries again.
+  // - DEADLINE_EXCEEDED: the state machine applied some entries and is yielding the thread. The
+  //   host passes the same entries again.
   // - Any other error, such as a disk failure: the host stops the group, reports the error and
   //   applies nothing more.
   virtual StatusOr<std::vector<ApplyResult>> Apply(std::span<const CommittedEntry> entries) = 0;

@@ -9,10 +9,11 @@ namespace vectron::consensus {
 namespace {
 
 // Small messages such as heartbeats and votes may exceed the inbox limit by this slack, so that
-// entries cannot crowd them out.
+// they are not dropped when log entries fill the inbox.
 constexpr size_t kSmallMessageBytes = 256;
 constexpr size_t kSmallMessageSlackBytes = 128 << 20;
-// Limits catch-up ticks after a pause, so that queued messages are handled before timeouts fire.
+// Maximum number of overdue ticks that one round runs after the thread was paused, so that queued
+// messages are handled before timeouts fire.
 constexpr int kTicksPerRound = 2;
 // Hibernated groups are ticked once per this many ticks, to expire their waiters.
 constexpr int kHibernatedTickPeriod = 25;
@@ -20,8 +21,8 @@ constexpr int kHibernatedTickPeriod = 25;
 // the caller, so each call would otherwise cost its own round, packet and sync. Once two groups
 // have sent messages within this interval, the worker waits this long to batch the following calls.
 constexpr std::chrono::microseconds kBatchDelay{400};
-// The next read batch starts after this long even if responses are missing. This bounds what a slow
-// or distant peer adds to the reads of other groups.
+// The next read batch starts after this long even if responses are missing. This bounds the latency
+// that a slow or distant peer adds to the reads of other groups.
 constexpr std::chrono::milliseconds kReadBatchWaitMax{2};
 
 }  // namespace
@@ -245,9 +246,10 @@ void StepWorker::StartReadBatch(Round* round) {
 void StepWorker::FlushRound(Round round) {
   for (auto& [node, messages] : round.messages) {
     for (const GroupMessage& message : messages) {
-      is_burst_ |= message.group != last_sender_ && round.now - last_sent_ < kBatchDelay;
-      last_sender_ = message.group;
-      last_sent_ = round.now;
+      is_burst_ |=
+          message.group != last_sending_group_ && round.now - last_send_time_ < kBatchDelay;
+      last_sending_group_ = message.group;
+      last_send_time_ = round.now;
     }
     if (services_.transport != nullptr) services_.transport->Send(node, std::move(messages));
   }

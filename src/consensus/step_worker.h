@@ -89,7 +89,7 @@ class StepWorker {
     std::vector<Read> reads;
     size_t message_bytes = 0;
 
-    // Ignores `reads`, which may have to wait.
+    // Ignores `reads`, because they may have to wait for the next read batch.
     bool empty() const {
       return added.empty() && items.empty() && lost_peers.empty() && recovered_peers.empty() &&
              removed.empty();
@@ -120,8 +120,8 @@ class StepWorker {
   TimePoint next_tick_;
   TimePoint next_maintenance_;
   int64_t tick_count_ = 0;
-  GroupId last_sender_;
-  TimePoint last_sent_;
+  GroupId last_sending_group_;
+  TimePoint last_send_time_;
   bool is_burst_ = false;  // If set, the next WaitForWork delays to batch more events.
 
   mutable Mutex mutex_;

@@ -32,7 +32,7 @@ class ReadIndexTest : public testing::SimTest {
   static bool Succeeded(const PendingRead& read) { return read->has_value() && (*read)->ok(); }
 
   // Partitions the leader and `follower` from the other nodes, which elect a new leader and commit
-  // a write. The two are paused meanwhile, so they stay in the old term.
+  // a write. The old leader and `follower` are paused meanwhile, so they stay in the old term.
   static void MakeLeaderStale(SimCluster* cluster, int leader, int follower) {
     for (const int inside : {leader, follower}) {
       cluster->SetPaused(inside, true);

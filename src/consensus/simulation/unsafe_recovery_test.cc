@@ -22,8 +22,9 @@ constexpr ReplicaId kRecoveredReplica{10};
 
 class UnsafeRecoveryTest : public testing::SimTest {
  protected:
-  // Writes at `node`, even if the old group has another leader.
-  static bool WriteAt(SimCluster* cluster, int node, const std::string& command) {
+  // Waits until `node` is a leader and writes through it, even if the members from before the
+  // recovery have elected their own leader.
+  static bool WriteOnNode(SimCluster* cluster, int node, const std::string& command) {
     std::optional<StatusOr<Applied>> response;
     const auto is_leader = [&] { return cluster->host(node).GetStatus(kGroup)->is_leader; };
     if (!cluster->RunUntil(is_leader)) return false;
@@ -33,7 +34,7 @@ class UnsafeRecoveryTest : public testing::SimTest {
     return response.has_value() && response->ok();
   }
 
-  static Status ChangeAt(SimCluster* cluster, int node, std::vector<Member> members) {
+  static Status ChangeMembersOnNode(SimCluster* cluster, int node, std::vector<Member> members) {
     std::optional<StatusOr<LogIndex>> response;
     cluster->host(node).ChangeMembers(
         kGroup, {std::move(members)}, cluster->clock().Now() + seconds(5),
@@ -55,26 +56,27 @@ TEST_F(UnsafeRecoveryTest, SurvivorRecoversAloneAndAddsMembers) {
   EXPECT_FALSE(cluster.host(1).GetStatus(kGroup)->is_leader);
 
   cluster.UnsafeRecover(1, kGroup, kRecoveredReplica);
-  ASSERT_TRUE(WriteAt(&cluster, 1, "alone"));
+  ASSERT_TRUE(WriteOnNode(&cluster, 1, "alone"));
   EXPECT_EQ(cluster.machine(1, kGroup).command_count(), 21u);
   EXPECT_THAT(cluster.host(1).GetStatus(kGroup)->members,
               ::testing::ElementsAre(Member{kRecoveredReplica, NodeId(1), false}));
   // Recovery is durable and is not repeated after a restart.
   cluster.Crash(1);
   cluster.Restart(1);
-  ASSERT_TRUE(WriteAt(&cluster, 1, "after a restart"));
+  ASSERT_TRUE(WriteOnNode(&cluster, 1, "after a restart"));
 
   // Replicas that join by replaying the log reach the same membership as the recovered replica.
   cluster.StartJoining(4, kGroup);
   cluster.StartJoining(5, kGroup);
   const Member recovered{kRecoveredReplica, NodeId(1), false};
-  ASSERT_EQ(ChangeAt(&cluster, 1,
-                     {recovered, {ReplicaId(4), NodeId(4), true}, {ReplicaId(5), NodeId(5), true}}),
+  ASSERT_EQ(ChangeMembersOnNode(
+                &cluster, 1,
+                {recovered, {ReplicaId(4), NodeId(4), true}, {ReplicaId(5), NodeId(5), true}}),
             OkStatus());
-  ASSERT_EQ(
-      ChangeAt(&cluster, 1, {recovered, {ReplicaId(4), NodeId(4)}, {ReplicaId(5), NodeId(5)}}),
-      OkStatus());
-  ASSERT_TRUE(WriteAt(&cluster, 1, "three again"));
+  ASSERT_EQ(ChangeMembersOnNode(&cluster, 1,
+                                {recovered, {ReplicaId(4), NodeId(4)}, {ReplicaId(5), NodeId(5)}}),
+            OkStatus());
+  ASSERT_TRUE(WriteOnNode(&cluster, 1, "three again"));
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 23); }));
   for (const int node : {4, 5}) {
     EXPECT_EQ(cluster.host(node).GetStatus(kGroup)->members,
@@ -92,7 +94,7 @@ TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   cluster.Crash(2);
   cluster.Crash(3);
   cluster.UnsafeRecover(1, kGroup, kRecoveredReplica);
-  ASSERT_TRUE(WriteAt(&cluster, 1, "b"));
+  ASSERT_TRUE(WriteOnNode(&cluster, 1, "b"));
   cluster.network().Isolate(NodeId(1), true);
   cluster.Restart(2);
   cluster.Restart(3);
@@ -101,19 +103,20 @@ TEST_F(UnsafeRecoveryTest, ReturningOldMembersDoNotAffectRecoveredGroup) {
   cluster.host(2).ReadIndex(kGroup, cluster.clock().Now() + seconds(1),
                             [](const StatusOr<LogIndex>&) {});
   ASSERT_TRUE(cluster.RunUntil([&] { return is_leader(2) || is_leader(3); }));
-  ASSERT_TRUE(WriteAt(&cluster, is_leader(2) ? 2 : 3, "not of this group"));
+  ASSERT_TRUE(WriteOnNode(&cluster, is_leader(2) ? 2 : 3, "not of this group"));
   const Term term = cluster.host(1).GetStatus(kGroup)->term;
   cluster.network().Isolate(NodeId(1), false);
   cluster.Run(seconds(5));
   EXPECT_TRUE(is_leader(1));
   EXPECT_EQ(cluster.host(1).GetStatus(kGroup)->term, term);
-  ASSERT_TRUE(WriteAt(&cluster, 1, "c"));
+  ASSERT_TRUE(WriteOnNode(&cluster, 1, "c"));
   EXPECT_EQ(cluster.machine(1, kGroup).command_count(), 3u);
   // Once an old replica is destroyed, its node can host a new one.
   cluster.Destroy(2, kGroup);
   cluster.StartJoining(2, kGroup, ReplicaId(12));
   const Member recovered{kRecoveredReplica, NodeId(1), false};
-  ASSERT_EQ(ChangeAt(&cluster, 1, {recovered, {ReplicaId(12), NodeId(2), true}}), OkStatus());
+  ASSERT_EQ(ChangeMembersOnNode(&cluster, 1, {recovered, {ReplicaId(12), NodeId(2), true}}),
+            OkStatus());
   EXPECT_TRUE(cluster.RunUntil([&] { return cluster.machine(2, kGroup).command_count() == 3; }));
   EXPECT_EQ(cluster.machine(2, kGroup).hash(), cluster.machine(1, kGroup).hash());
 }
@@ -128,9 +131,9 @@ TEST_F(UnsafeRecoveryTest, RecoverySupersedesPendingMembershipChange) {
   const auto member = [](uint64_t id, bool learner) {
     return Member{ReplicaId(id), NodeId(id), learner};
   };
-  ASSERT_EQ(ChangeAt(&cluster, leader,
-                     {member(1, false), member(2, false), member(3, false), member(4, true),
-                      member(5, true)}),
+  ASSERT_EQ(ChangeMembersOnNode(&cluster, leader,
+                                {member(1, false), member(2, false), member(3, false),
+                                 member(4, true), member(5, true)}),
             OkStatus());
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.Converged(kGroup, 1); }));
   // The change reaches only the leader's log.
@@ -144,14 +147,16 @@ TEST_F(UnsafeRecoveryTest, RecoverySupersedesPendingMembershipChange) {
                                      cluster.clock().Now() + seconds(1), ignore);
   cluster.Run(seconds(3));
   cluster.UnsafeRecover(leader, kGroup, kRecoveredReplica);
-  ASSERT_TRUE(WriteAt(&cluster, leader, "b"));
+  ASSERT_TRUE(WriteOnNode(&cluster, leader, "b"));
   EXPECT_THAT(cluster.host(leader).GetStatus(kGroup)->members,
               ::testing::ElementsAre(Member{kRecoveredReplica, NodeId(self), false}));
   cluster.StartJoining(6, kGroup);
-  ASSERT_EQ(ChangeAt(&cluster, leader, {{kRecoveredReplica, NodeId(self)}, member(6, true)}),
-            OkStatus());
-  ASSERT_EQ(ChangeAt(&cluster, leader, {{kRecoveredReplica, NodeId(self)}, member(6, false)}),
-            OkStatus());
+  ASSERT_EQ(
+      ChangeMembersOnNode(&cluster, leader, {{kRecoveredReplica, NodeId(self)}, member(6, true)}),
+      OkStatus());
+  ASSERT_EQ(
+      ChangeMembersOnNode(&cluster, leader, {{kRecoveredReplica, NodeId(self)}, member(6, false)}),
+      OkStatus());
   ASSERT_TRUE(cluster.RunUntil([&] { return cluster.machine(6, kGroup).command_count() == 2; }));
 }
 

@@ -12,9 +12,10 @@
 
 namespace vectron::consensus {
 
-// A fake Host for testing its users. Every group has one voter, and proposals are applied on the
-// calling thread before Propose returns. The disk outlives the host, so a test simulates a crash by
-// creating a new FakeHost on the same disk. Supports fault injection. Thread-safe.
+// A fake Host for testing code that depends on a Host. Every group has one voter, and proposals are
+// applied on the calling thread before Propose returns. The disk outlives the host, so a test
+// simulates a crash by creating a new FakeHost on the same disk. Supports fault injection.
+// Thread-safe.
 class FakeHost : public Host {
  public:
   struct LogEntry {

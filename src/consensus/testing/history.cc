@@ -22,12 +22,13 @@ std::string Describe(const Operation& operation) {
 }
 
 // Each write with an unknown outcome stays pending forever and doubles the search space. Drops such
-// a write if no read saw its value. Otherwise, ends it with the first read that did.
+// a write if no read saw its value. Otherwise, sets its end time to the earliest end of a read that
+// saw its value.
 std::vector<Operation> ResolveUnknownWrites(const std::vector<Operation>& operations) {
-  std::map<uint64_t, int64_t> seen_by;  // Value -> earliest end of a read that returned it.
+  std::map<uint64_t, int64_t> first_read_end;  // Value -> earliest end of a read that returned it.
   for (const Operation& operation : operations) {
     if (operation.kind != Kind::kRead || operation.value == kAbsent) continue;
-    const auto [pos, is_new] = seen_by.emplace(operation.value, operation.end);
+    const auto [pos, is_new] = first_read_end.emplace(operation.value, operation.end);
     if (!is_new) pos->second = std::min(pos->second, operation.end);
   }
   std::vector<Operation> resolved;
@@ -35,8 +36,8 @@ std::vector<Operation> ResolveUnknownWrites(const std::vector<Operation>& operat
     // An unfinished read constrains nothing.
     if (operation.kind == Kind::kRead && operation.end == kNever) continue;
     if (operation.kind == Kind::kWrite && operation.end == kNever && operation.value != kAbsent) {
-      const auto seen = seen_by.find(operation.value);
-      if (seen == seen_by.end()) continue;
+      const auto seen = first_read_end.find(operation.value);
+      if (seen == first_read_end.end()) continue;
       operation.end = seen->second;
     }
     resolved.push_back(operation);
@@ -44,13 +45,15 @@ std::vector<Operation> ResolveUnknownWrites(const std::vector<Operation>& operat
   return resolved;
 }
 
-// Searches for a linearization of one point's operations.
-class OrderSearch {
+// Searches for a linearization of one point's operations by backtracking. An operation is "placed"
+// once it has been appended to the linearization being built.
+class LinearizationSearch {
  public:
-  explicit OrderSearch(std::vector<Operation> operations) : operations_(std::move(operations)) {
+  explicit LinearizationSearch(std::vector<Operation> operations)
+      : operations_(std::move(operations)) {
     std::sort(operations_.begin(), operations_.end(),
               [](const Operation& a, const Operation& b) { return a.begin < b.begin; });
-    done_.assign(operations_.size(), false);
+    is_placed_.assign(operations_.size(), false);
     for (const Operation& operation : operations_) required_count_ += operation.end != kNever;
   }
 
@@ -59,7 +62,7 @@ class OrderSearch {
   // Describes the operations that could not be linearized at the deepest point of the search.
   std::string DescribeUnplaced() const {
     std::string text;
-    for (const size_t i : stuck_) text += "\n  " + Describe(operations_[i]);
+    for (const size_t i : unplaceable_) text += "\n  " + Describe(operations_[i]);
     return text;
   }
 
@@ -68,22 +71,24 @@ class OrderSearch {
   // placed operations that have a known outcome.
   bool Search(uint64_t value, size_t required_placed) {
     if (required_placed == required_count_) return true;
-    if (!tried_.insert(Position(value)).second) return false;
+    if (!visited_.insert(MemoKey(value)).second) return false;
     // An operation that begins after another has ended must be ordered after it.
     int64_t first_end = kNever;
-    for (size_t i = first_; i < operations_.size() && operations_[i].begin <= first_end; ++i) {
-      if (!done_[i]) first_end = std::min(first_end, operations_[i].end);
+    for (size_t i = first_unplaced_; i < operations_.size() && operations_[i].begin <= first_end;
+         ++i) {
+      if (!is_placed_[i]) first_end = std::min(first_end, operations_[i].end);
     }
     std::vector<size_t> candidates;
-    for (size_t i = first_; i < operations_.size() && operations_[i].begin <= first_end; ++i) {
-      if (!done_[i]) candidates.push_back(i);
+    for (size_t i = first_unplaced_; i < operations_.size() && operations_[i].begin <= first_end;
+         ++i) {
+      if (!is_placed_[i]) candidates.push_back(i);
     }
-    if (required_placed >= furthest_) {
-      furthest_ = required_placed;
-      stuck_ = candidates;
+    if (required_placed >= max_placed_count_) {
+      max_placed_count_ = required_placed;
+      unplaceable_ = candidates;
     }
-    // Deletes with an unknown outcome are interchangeable, and only help a read that finds no
-    // value.
+    // Deletes with an unknown outcome are interchangeable, so try at most one, and only if a
+    // candidate read found no value.
     bool may_delete =
         value != kAbsent && std::any_of(candidates.begin(), candidates.end(), [&](size_t i) {
           return operations_[i].kind == Kind::kRead && operations_[i].value == kAbsent;
@@ -92,14 +97,14 @@ class OrderSearch {
       const Operation& operation = operations_[i];
       if (operation.kind == Kind::kRead && operation.value != value) continue;
       if (operation.end == kNever && !std::exchange(may_delete, false)) continue;
-      const size_t first_before = first_;
-      done_[i] = true;
-      last_ = std::max(last_, i);
-      while (first_ < done_.size() && done_[first_]) ++first_;
+      const size_t first_before = first_unplaced_;
+      is_placed_[i] = true;
+      last_placed_ = std::max(last_placed_, i);
+      while (first_unplaced_ < is_placed_.size() && is_placed_[first_unplaced_]) ++first_unplaced_;
       const uint64_t after = operation.kind == Kind::kWrite ? operation.value : value;
       if (Search(after, required_placed + (operation.end != kNever))) return true;
-      done_[i] = false;
-      first_ = first_before;
+      is_placed_[i] = false;
+      first_unplaced_ = first_before;
       // A read has no effect, so if it can be placed now, placing it later cannot help.
       if (operation.kind == Kind::kRead) return false;
     }
@@ -108,29 +113,29 @@ class OrderSearch {
 
   // Returns the memoization key: the value, the first unplaced operation and the placed operations
   // after it.
-  std::vector<uint64_t> Position(uint64_t value) const {
-    std::vector<uint64_t> position = {value, first_};
-    for (size_t i = first_; i <= last_ && i < done_.size(); ++i) {
-      if (done_[i]) position.push_back(i);
+  std::vector<uint64_t> MemoKey(uint64_t value) const {
+    std::vector<uint64_t> key = {value, first_unplaced_};
+    for (size_t i = first_unplaced_; i <= last_placed_ && i < is_placed_.size(); ++i) {
+      if (is_placed_[i]) key.push_back(i);
     }
-    return position;
+    return key;
   }
 
   std::vector<Operation> operations_;  // Sorted by begin time.
-  std::vector<bool> done_;
-  size_t first_ = 0;  // First unplaced operation.
-  size_t last_ = 0;   // Highest operation ever placed.
+  std::vector<bool> is_placed_;
+  size_t first_unplaced_ = 0;  // Index of the first unplaced operation.
+  size_t last_placed_ = 0;     // Highest index of any operation placed so far.
   size_t required_count_ = 0;
-  std::set<std::vector<uint64_t>> tried_;
-  size_t furthest_ = 0;
-  std::vector<size_t> stuck_;
+  std::set<std::vector<uint64_t>> visited_;
+  size_t max_placed_count_ = 0;
+  std::vector<size_t> unplaceable_;
 };
 
 }  // namespace
 
 std::optional<Violation> FindViolation(const History& history) {
   for (const auto& [point, operations] : history) {
-    OrderSearch search(ResolveUnknownWrites(operations));
+    LinearizationSearch search(ResolveUnknownWrites(operations));
     if (search.Succeeds()) continue;
     return Violation{
         point,

@@ -57,7 +57,7 @@ TEST(HistoryTest, RejectsNonLinearizableHistories) {
 
 // Generates linearizable histories of one point, then falsifies one read in each.
 TEST(HistoryTest, DetectsFalsifiedReadsInRandomHistories) {
-  int found_count = 0;
+  int detected_count = 0;
   for (uint64_t seed = 1; seed <= 300; ++seed) {
     Random random(seed);
     std::vector<Operation> operations;
@@ -86,16 +86,16 @@ TEST(HistoryTest, DetectsFalsifiedReadsInRandomHistories) {
       operation.value = 1;
       break;
     }
-    found_count += IsLinearizable(operations) ? 0 : 1;
+    detected_count += IsLinearizable(operations) ? 0 : 1;
   }
   // Some histories stay valid because the falsified value comes from a write with an unknown
   // outcome.
-  EXPECT_GT(found_count, 230);
+  EXPECT_GT(detected_count, 230);
 }
 
 TEST(HistoryTest, ChecksLongHistoriesQuickly) {
 #ifdef VECTRON_SANITIZED
-  constexpr int64_t kCount = 2'000;  // The checker recurses, and these builds have large frames.
+  constexpr int64_t kCount = 2'000;  // The checker recurses, and sanitizers enlarge stack frames.
 #else
   constexpr int64_t kCount = 20'000;
 #endif

@@ -11,7 +11,7 @@ class LogDisk::File : public consensus::LogFile {
 
   Status Append(std::span<const std::string_view> parts) override {
     MutexLock lock(state_->mutex);
-    VECTRON_RETURN_IF_ERROR(state_->CountChange());
+    VECTRON_RETURN_IF_ERROR(state_->CountMutation());
     for (const std::string_view part : parts) {
       const size_t size = std::min<uint64_t>(part.size(), state_->free_bytes);
       content_->bytes += part.substr(0, size);
@@ -23,7 +23,7 @@ class LogDisk::File : public consensus::LogFile {
 
   Status Sync() override {
     MutexLock lock(state_->mutex);
-    VECTRON_RETURN_IF_ERROR(state_->CountChange());
+    VECTRON_RETURN_IF_ERROR(state_->CountMutation());
     VECTRON_RETURN_IF_ERROR(state_->sync_error);
     content_->synced = content_->bytes.size();
     return OkStatus();
@@ -31,7 +31,7 @@ class LogDisk::File : public consensus::LogFile {
 
   Status Truncate(uint64_t size) override {
     MutexLock lock(state_->mutex);
-    VECTRON_RETURN_IF_ERROR(state_->CountChange());
+    VECTRON_RETURN_IF_ERROR(state_->CountMutation());
     if (state_->fail_truncations) return Internal("the disk failed");
     if (state_->free_bytes != UINT64_MAX) state_->free_bytes += content_->bytes.size() - size;
     content_->bytes.resize(size);
@@ -71,7 +71,7 @@ StatusOr<std::vector<std::string>> LogDisk::List(const std::string& dir) {
 
 StatusOr<std::shared_ptr<consensus::LogFile>> LogDisk::Open(const std::string& path) {
   MutexLock lock(state_->mutex);
-  if (!state_->files.contains(path)) VECTRON_RETURN_IF_ERROR(state_->CountChange());
+  if (!state_->files.contains(path)) VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   auto& content = state_->files[path];
   if (content == nullptr) content = std::make_shared<Content>();
   return std::make_shared<File>(state_, content);
@@ -79,7 +79,7 @@ StatusOr<std::shared_ptr<consensus::LogFile>> LogDisk::Open(const std::string& p
 
 Status LogDisk::Remove(const std::string& path) {
   MutexLock lock(state_->mutex);
-  VECTRON_RETURN_IF_ERROR(state_->CountChange());
+  VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   if (path == state_->unremovable_path) return Internal("the disk failed");
   const auto it = state_->files.find(path);
   if (it == state_->files.end()) return OkStatus();
@@ -92,7 +92,7 @@ Status LogDisk::Remove(const std::string& path) {
 
 Status LogDisk::Rename(const std::string& from, const std::string& to) {
   MutexLock lock(state_->mutex);
-  VECTRON_RETURN_IF_ERROR(state_->CountChange());
+  VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   const auto it = state_->files.find(from);
   if (it == state_->files.end()) return Internal("no such file");
   state_->files[to] = it->second;
@@ -102,7 +102,7 @@ Status LogDisk::Rename(const std::string& from, const std::string& to) {
 
 Status LogDisk::Replace(const std::string& path, const std::string& content) {
   MutexLock lock(state_->mutex);
-  VECTRON_RETURN_IF_ERROR(state_->CountChange());
+  VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   VECTRON_RETURN_IF_ERROR(state_->sync_error);
   // The new content needs space before the old content is freed.
   if (content.size() > state_->free_bytes) return MakeError(Reason::kDiskFull, "the disk is full");
@@ -117,7 +117,7 @@ Status LogDisk::Replace(const std::string& path, const std::string& content) {
 
 Status LogDisk::Allocate(const std::string& path, uint64_t bytes) {
   MutexLock lock(state_->mutex);
-  VECTRON_RETURN_IF_ERROR(state_->CountChange());
+  VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   if (bytes > state_->free_bytes) return MakeError(Reason::kDiskFull, "the disk is full");
   if (state_->free_bytes != UINT64_MAX) state_->free_bytes -= bytes;
   auto content = std::make_shared<Content>();
@@ -128,7 +128,7 @@ Status LogDisk::Allocate(const std::string& path, uint64_t bytes) {
 
 Status LogDisk::SyncDir(const std::string& dir) {
   MutexLock lock(state_->mutex);
-  VECTRON_RETURN_IF_ERROR(state_->CountChange());
+  VECTRON_RETURN_IF_ERROR(state_->CountMutation());
   VECTRON_RETURN_IF_ERROR(state_->sync_error);
   for (const auto& [path, content] : state_->files) {
     if (path.starts_with(dir + "/")) content->is_dir_entry_synced = true;
@@ -164,12 +164,12 @@ void LogDisk::FailRemoval(const std::string& path) {
 
 void LogDisk::FailAfter(uint64_t changes) {
   MutexLock lock(state_->mutex);
-  state_->changes_left = changes;
+  state_->mutations_left = changes;
 }
 
-Status LogDisk::State::CountChange() {
-  if (changes_left == 0) return Internal("simulated power loss");
-  if (changes_left != UINT64_MAX) --changes_left;
+Status LogDisk::State::CountMutation() {
+  if (mutations_left == 0) return Internal("simulated power loss");
+  if (mutations_left != UINT64_MAX) --mutations_left;
   return OkStatus();
 }
 

@@ -44,7 +44,7 @@ class LogDisk : public consensus::LogFileSystem {
     int keep_percent = 0;
     // Lost data reads as zeroed sectors instead of shortening the file.
     bool keep_sizes = false;
-    // Like `keep_sizes`, but the last bytes survive instead of the first.
+    // Like `keep_sizes`, but the last `keep_percent` of the unsynced data survives, not the first.
     bool keep_last = false;
     // New files survive even if their directory was not synced.
     bool keep_new_files = true;
@@ -76,10 +76,10 @@ class LogDisk : public consensus::LogFileSystem {
     Status sync_error ABSL_GUARDED_BY(mutex);
     bool fail_truncations ABSL_GUARDED_BY(mutex) = false;
     std::string unremovable_path ABSL_GUARDED_BY(mutex);
-    uint64_t changes_left ABSL_GUARDED_BY(mutex) = UINT64_MAX;
+    uint64_t mutations_left ABSL_GUARDED_BY(mutex) = UINT64_MAX;
 
     // Called by every mutating operation. Implements FailAfter.
-    Status CountChange() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
+    Status CountMutation() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex);
   };
   class File;
 

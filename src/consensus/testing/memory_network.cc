@@ -69,8 +69,9 @@ void MemoryNetwork::Send(NodeId from, NodeId to, std::vector<GroupMessage> messa
   for (GroupMessage& message : messages) {
     if (message.group != consensus::kHostGroup) ++message_count_;
     if (random_.Below(100) < static_cast<uint64_t>(loss_percent_)) continue;
-    const bool repeat = random_.Below(100) < static_cast<uint64_t>(options_.duplicate_percent);
-    for (int i = 0; i < (repeat ? 2 : 1); ++i) {
+    const bool is_duplicated =
+        random_.Below(100) < static_cast<uint64_t>(options_.duplicate_percent);
+    for (int i = 0; i < (is_duplicated ? 2 : 1); ++i) {
       queue_.emplace(std::pair(DueTime(), next_packet_++), Packet{from, to, {message}, "", "", {}});
     }
   }
@@ -138,9 +139,9 @@ void MemoryNetwork::Deliver(Packet packet) {
   }
   if (!packet.dir.empty()) {
     const auto done = std::move(packet.done);
-    const Status cut_off = MakeError(Reason::kUnavailable, "the network is partitioned");
-    const Status delivery_status = cut ? cut_off : DeliverSnapshot(&packet);
-    done(is_response_lost ? cut_off : delivery_status);
+    const Status partition_error = MakeError(Reason::kUnavailable, "the network is partitioned");
+    const Status delivery_status = cut ? partition_error : DeliverSnapshot(&packet);
+    done(is_response_lost ? partition_error : delivery_status);
   } else if (!cut) {
     receivers_[packet.to]->OnMessages(packet.from, std::move(packet.messages));
   }
@@ -211,7 +212,7 @@ void MemoryNetwork::DropSnapshotResponses(bool lost) {
 }
 
 void MemoryNetwork::Crash(NodeId node) {
-  std::vector<std::function<void(Status)>> broken;
+  std::vector<std::function<void(Status)>> aborted_transfers;
   {
     MutexLock lock(mutex_);
     crashed_.insert(node);
@@ -220,11 +221,13 @@ void MemoryNetwork::Crash(NodeId node) {
         ++it;
         continue;
       }
-      if (it->second.done && it->second.from != node) broken.push_back(std::move(it->second.done));
+      if (it->second.done && it->second.from != node)
+        aborted_transfers.push_back(std::move(it->second.done));
       it = queue_.erase(it);
     }
   }
-  for (const auto& done : broken) done(MakeError(Reason::kUnavailable, "the peer crashed"));
+  for (const auto& done : aborted_transfers)
+    done(MakeError(Reason::kUnavailable, "the peer crashed"));
   MutexLock delivery(delivery_);
   for (const auto& [peer, receiver] : receivers_) {
     if (peer != node && receiver != nullptr) receiver->OnPeerLost(node);
