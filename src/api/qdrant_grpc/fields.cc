@@ -16,7 +16,7 @@
 namespace vectron::api::qdrant_grpc {
 namespace {
 
-Status CopyStart(const pb::StartFrom& in, std::optional<OrderValue>* out) {
+Status ConvertStartFrom(const pb::StartFrom& in, std::optional<OrderValue>* out) {
   switch (in.value_case()) {
     case pb::StartFrom::kInteger:
       *out = in.integer();
@@ -65,7 +65,8 @@ StatusOr<NamedVector> Embed(const pb::Document& document, Bm25Role role) {
   return NamedVector{.values = std::move(sparse.values), .indices = std::move(sparse.indices)};
 }
 
-// Converts the forms that pb::Vector and pb::VectorInput have in common.
+// Converts the vector variants (dense, sparse, multivector, document) that pb::Vector and
+// pb::VectorInput have in common.
 template <typename Message>
 StatusOr<NamedVector> ToTypedVector(const Message& in, Bm25Role role) {
   if (in.has_dense()) return ToVector(in.dense().data(), nullptr);
@@ -98,9 +99,10 @@ StatusOr<PointId> ToCursorId(const pb::PointId& id) {
   return id.has_uuid() ? PointId::FromString(id.uuid()) : ToPointId(id);
 }
 
-Status CopyCount(std::string_view name, uint64_t value, uint32_t low, uint32_t* out) {
-  if (value < low) {
-    return InvalidArgument(fmt::format("{} is {}, but must be at least {}", name, value, low));
+Status ConvertCount(std::string_view name, uint64_t value, uint32_t min_value, uint32_t* out) {
+  if (value < min_value) {
+    return InvalidArgument(
+        fmt::format("{} is {}, but must be at least {}", name, value, min_value));
   }
   *out = static_cast<uint32_t>(std::min<uint64_t>(value, UINT32_MAX));
   return OkStatus();
@@ -127,11 +129,11 @@ StatusOr<OrderBy> ToOrderBy(const pb::OrderBy& order) {
   if (!pb::Direction_IsValid(order.direction())) return InvalidArgument("unknown direction");
   OrderBy out{.is_descending = order.direction() == pb::Desc};
   VECTRON_ASSIGN_OR_RETURN(out.path, ToPath("order_by.key", order.key()));
-  VECTRON_RETURN_IF_ERROR(CopyStart(order.start_from(), &out.start_from));
+  VECTRON_RETURN_IF_ERROR(ConvertStartFrom(order.start_from(), &out.start_from));
   return out;
 }
 
-Status CopySelector(const pb::WithPayloadSelector& in, rest::PayloadSelector* out) {
+Status ConvertSelector(const pb::WithPayloadSelector& in, rest::PayloadSelector* out) {
   using Mode = rest::PayloadSelector::Mode;
   if (in.has_enable()) out->mode = in.enable() ? Mode::kAll : Mode::kNone;
   if (!in.has_include() && !in.has_exclude()) return OkStatus();
@@ -141,7 +143,7 @@ Status CopySelector(const pb::WithPayloadSelector& in, rest::PayloadSelector* ou
   return rest::CheckSelectorPathCount(*out);
 }
 
-Status CopySelector(const pb::WithVectorsSelector& in, rest::VectorSelector* out) {
+Status ConvertSelector(const pb::WithVectorsSelector& in, rest::VectorSelector* out) {
   if (in.has_enable()) out->enabled = in.enable();
   for (const std::string& name : in.include().names()) {
     if (!out->Add(name)) return InvalidArgument("with_vectors has too many vector names");

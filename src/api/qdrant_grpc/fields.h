@@ -20,28 +20,29 @@ namespace vectron::api::qdrant_grpc {
 template <typename T>
 using Repeated = google::protobuf::RepeatedPtrField<T>;
 
-// A string must be a UUID, and is normalized.
+// A string id must be a UUID, and is converted to canonical form.
 StatusOr<PointId> ToPointId(const pb::PointId& id);
 StatusOr<std::vector<PointId>> ToPointIds(const Repeated<pb::PointId>& ids);
 // A pagination cursor may be any valid string id, and is not normalized.
 StatusOr<PointId> ToCursorId(const pb::PointId& id);
 
-// Rejects a `value` below `low`, and clamps it to 32 bits. `name` is the field's name.
-Status CopyCount(std::string_view name, uint64_t value, uint32_t low, uint32_t* out);
+// Stores `value` in `out`, clamped to UINT32_MAX. Fails if it is below `min_value`. `name` is the
+// field's name, for the error message.
+Status ConvertCount(std::string_view name, uint64_t value, uint32_t min_value, uint32_t* out);
 
-// Rejects an empty `text`. `name` is the field's name.
+// Parses a payload path. Fails if `text` is empty. `name` is the field's name, for error messages.
 StatusOr<PayloadPath> ToPath(std::string_view name, const std::string& text);
 StatusOr<std::vector<PayloadPath>> ToPaths(const Repeated<std::string>& texts);
 StatusOr<OrderBy> ToOrderBy(const pb::OrderBy& order);
 
-// These leave `out` unchanged if the selector is not set.
-Status CopySelector(const pb::WithPayloadSelector& in, rest::PayloadSelector* out);
-Status CopySelector(const pb::WithVectorsSelector& in, rest::VectorSelector* out);
-// Copies with_payload and with_vectors to the members `payload` and `vectors` of `out`.
+// Both overloads leave `out` unchanged if the selector is not set.
+Status ConvertSelector(const pb::WithPayloadSelector& in, rest::PayloadSelector* out);
+Status ConvertSelector(const pb::WithVectorsSelector& in, rest::VectorSelector* out);
+// Converts with_payload and with_vectors into the members `payload` and `vectors` of `out`.
 template <typename Message, typename Parsed>
-Status CopySelectors(const Message& in, Parsed* out) {
-  VECTRON_RETURN_IF_ERROR(CopySelector(in.with_payload(), &out->payload));
-  return CopySelector(in.with_vectors(), &out->vectors);
+Status ConvertSelectors(const Message& in, Parsed* out) {
+  VECTRON_RETURN_IF_ERROR(ConvertSelector(in.with_payload(), &out->payload));
+  return ConvertSelector(in.with_vectors(), &out->vectors);
 }
 
 // Returns UNSUPPORTED if `message` has a shard_key_selector field that selects anything.
@@ -56,11 +57,11 @@ Status CheckNoShardKey(const Message& message) {
   return OkStatus();
 }
 
-// The results have no name. Sparse vectors are sorted by index.
+// The ToVector overloads leave NamedVector::name empty and sort sparse vectors by index.
 StatusOr<NamedVector> ToVector(const pb::Vector& vector, Bm25Role role);
 // `input` must not be an id.
 StatusOr<NamedVector> ToVector(const pb::VectorInput& input);
-// The deprecated flat form, which is sparse if `indices` is not null.
+// Converts a vector in the deprecated flat form, which is sparse if `indices` is not null.
 StatusOr<NamedVector> ToVector(const google::protobuf::RepeatedField<float>& values,
                                const google::protobuf::RepeatedField<uint32_t>* indices);
 

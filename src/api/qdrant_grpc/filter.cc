@@ -12,21 +12,21 @@
 namespace vectron::api::qdrant_grpc {
 namespace {
 
-void CopyBound(double value, model::Range::Bound* out) { out->set_number(value); }
-void CopyBound(uint64_t value, model::Range::Bound* out) { out->set_unsigned_integer(value); }
-void CopyBound(const google::protobuf::Timestamp& value, model::Range::Bound* out) {
+void ConvertBound(double value, model::Range::Bound* out) { out->set_number(value); }
+void ConvertBound(uint64_t value, model::Range::Bound* out) { out->set_unsigned_integer(value); }
+void ConvertBound(const google::protobuf::Timestamp& value, model::Range::Bound* out) {
   out->set_datetime(google::protobuf::util::TimeUtil::ToString(value));
 }
 
 template <typename Range>
-void CopyRange(const Range& in, model::Range* out) {
-  if (in.has_gt()) CopyBound(in.gt(), out->mutable_gt());
-  if (in.has_gte()) CopyBound(in.gte(), out->mutable_gte());
-  if (in.has_lt()) CopyBound(in.lt(), out->mutable_lt());
-  if (in.has_lte()) CopyBound(in.lte(), out->mutable_lte());
+void ConvertRange(const Range& in, model::Range* out) {
+  if (in.has_gt()) ConvertBound(in.gt(), out->mutable_gt());
+  if (in.has_gte()) ConvertBound(in.gte(), out->mutable_gte());
+  if (in.has_lt()) ConvertBound(in.lt(), out->mutable_lt());
+  if (in.has_lte()) ConvertBound(in.lte(), out->mutable_lte());
 }
 
-Status CopyMatch(const pb::Match& in, model::Predicate* out) {
+Status ConvertMatch(const pb::Match& in, model::Predicate* out) {
   const auto copy_text = [out](model::TextMatch::Kind kind, const std::string& text) {
     out->mutable_text()->set_kind(kind);
     out->mutable_text()->set_text(text);
@@ -70,52 +70,54 @@ Status CopyMatch(const pb::Match& in, model::Predicate* out) {
   return OkStatus();
 }
 
-void CopyGeoPoint(const pb::GeoPoint& in, model::GeoPoint* out) {
+void ConvertGeoPoint(const pb::GeoPoint& in, model::GeoPoint* out) {
   out->set_lat(in.lat());
   out->set_lon(in.lon());
 }
 
-void CopyRing(const pb::GeoLineString& in, model::GeoPolygon::Ring* out) {
-  for (const pb::GeoPoint& point : in.points()) CopyGeoPoint(point, out->add_points());
+void ConvertRing(const pb::GeoLineString& in, model::GeoPolygon::Ring* out) {
+  for (const pb::GeoPoint& point : in.points()) ConvertGeoPoint(point, out->add_points());
 }
 
-// Leaves a missing point unset, which validation rejects.
-void CopyGeoPredicates(const pb::FieldCondition& in, model::FieldCondition* out) {
+// A missing corner or center stays unset in `out`, so that filter validation rejects it later.
+void ConvertGeoPredicates(const pb::FieldCondition& in, model::FieldCondition* out) {
   if (in.has_geo_bounding_box()) {
     const pb::GeoBoundingBox& from = in.geo_bounding_box();
     model::GeoBox* const box = out->add_predicates()->mutable_geo_box();
-    if (from.has_top_left()) CopyGeoPoint(from.top_left(), box->mutable_top_left());
-    if (from.has_bottom_right()) CopyGeoPoint(from.bottom_right(), box->mutable_bottom_right());
+    if (from.has_top_left()) ConvertGeoPoint(from.top_left(), box->mutable_top_left());
+    if (from.has_bottom_right()) ConvertGeoPoint(from.bottom_right(), box->mutable_bottom_right());
   }
   if (in.has_geo_radius()) {
     const pb::GeoRadius& from = in.geo_radius();
     model::GeoCircle* const circle = out->add_predicates()->mutable_geo_circle();
-    if (from.has_center()) CopyGeoPoint(from.center(), circle->mutable_center());
+    if (from.has_center()) ConvertGeoPoint(from.center(), circle->mutable_center());
     circle->set_radius_m(from.radius());
   }
   if (in.has_geo_polygon()) {
     model::GeoPolygon* const polygon = out->add_predicates()->mutable_geo_polygon();
-    CopyRing(in.geo_polygon().exterior(), polygon->mutable_exterior());
-    for (const auto& ring : in.geo_polygon().interiors()) CopyRing(ring, polygon->add_interiors());
+    ConvertRing(in.geo_polygon().exterior(), polygon->mutable_exterior());
+    for (const auto& ring : in.geo_polygon().interiors())
+      ConvertRing(ring, polygon->add_interiors());
   }
 }
 
-Status CopyFieldCondition(const pb::FieldCondition& in, model::FieldCondition* out) {
+Status ConvertFieldCondition(const pb::FieldCondition& in, model::FieldCondition* out) {
   out->set_path(in.key());
-  if (in.has_match()) VECTRON_RETURN_IF_ERROR(CopyMatch(in.match(), out->add_predicates()));
-  if (in.has_range()) CopyRange(in.range(), out->add_predicates()->mutable_range());
+  if (in.has_match()) VECTRON_RETURN_IF_ERROR(ConvertMatch(in.match(), out->add_predicates()));
+  if (in.has_range()) ConvertRange(in.range(), out->add_predicates()->mutable_range());
   if (in.has_datetime_range()) {
-    CopyRange(in.datetime_range(), out->add_predicates()->mutable_range());
+    ConvertRange(in.datetime_range(), out->add_predicates()->mutable_range());
   }
-  CopyGeoPredicates(in, out);
-  if (in.has_values_count()) CopyRange(in.values_count(), out->mutable_values_count());
+  ConvertGeoPredicates(in, out);
+  if (in.has_values_count()) ConvertRange(in.values_count(), out->mutable_values_count());
   if (in.has_is_empty()) out->set_is_empty(in.is_empty());
   if (in.has_is_null()) out->set_is_null(in.is_null());
   return OkStatus();
 }
 
-// Accepts any string, because points written through the native API can have such ids.
-Status CopyIds(const pb::HasIdCondition& in, model::IdList* out) {
+// Accepts string ids that are not UUIDs, because points written through the native API can have
+// them.
+Status ConvertIds(const pb::HasIdCondition& in, model::IdList* out) {
   for (const pb::PointId& id : in.has_id()) {
     if (id.has_num()) {
       out->add_numbers(id.num());
@@ -127,19 +129,19 @@ Status CopyIds(const pb::HasIdCondition& in, model::IdList* out) {
   return OkStatus();
 }
 
-Status CopyFilter(const pb::Filter& in, model::Filter* out);
+Status ConvertFilter(const pb::Filter& in, model::Filter* out);
 
-Status CopyCondition(const pb::Condition& in, model::Condition* out) {
+Status ConvertCondition(const pb::Condition& in, model::Condition* out) {
   switch (in.condition_one_of_case()) {
     case pb::Condition::kField:
-      return CopyFieldCondition(in.field(), out->mutable_field());
+      return ConvertFieldCondition(in.field(), out->mutable_field());
     case pb::Condition::kHasId:
-      return CopyIds(in.has_id(), out->mutable_has_id());
+      return ConvertIds(in.has_id(), out->mutable_has_id());
     case pb::Condition::kFilter:
-      return CopyFilter(in.filter(), out->mutable_filter());
+      return ConvertFilter(in.filter(), out->mutable_filter());
     case pb::Condition::kNested:
       out->set_nested_path(in.nested().key());
-      return CopyFilter(in.nested().filter(), out->mutable_filter());
+      return ConvertFilter(in.nested().filter(), out->mutable_filter());
     case pb::Condition::kIsEmpty:
       out->mutable_field()->set_path(in.is_empty().key());
       out->mutable_field()->set_is_empty(true);
@@ -161,7 +163,7 @@ Status CopyCondition(const pb::Condition& in, model::Condition* out) {
   return OkStatus();
 }
 
-Status CopyFilter(const pb::Filter& in, model::Filter* out) {
+Status ConvertFilter(const pb::Filter& in, model::Filter* out) {
   out->set_min_should_count(in.min_should().min_count());
   for (const auto& [from, to] :
        {std::pair(&in.must(), out->mutable_must()),
@@ -170,7 +172,7 @@ Status CopyFilter(const pb::Filter& in, model::Filter* out) {
         std::pair(&in.min_should().conditions(), out->mutable_min_should())}) {
     for (const pb::Condition& element : *from) {
       VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(model::Filter)));
-      VECTRON_RETURN_IF_ERROR(CopyCondition(element, to->Add()));
+      VECTRON_RETURN_IF_ERROR(ConvertCondition(element, to->Add()));
     }
   }
   return OkStatus();
@@ -181,13 +183,13 @@ Status CopyFilter(const pb::Filter& in, model::Filter* out) {
 StatusOr<FilterRef> ToFilter(const pb::Filter& filter) {
   if (&filter == &pb::Filter::default_instance()) return FilterRef();
   model::Filter message;
-  VECTRON_RETURN_IF_ERROR(CopyFilter(filter, &message));
+  VECTRON_RETURN_IF_ERROR(ConvertFilter(filter, &message));
   return gateway::DecodeFilter(FilterRef::Of(std::move(message)));
 }
 
 StatusOr<FilterRef> ToCondition(const pb::Condition& condition) {
   model::Filter message;
-  VECTRON_RETURN_IF_ERROR(CopyCondition(condition, message.add_must()));
+  VECTRON_RETURN_IF_ERROR(ConvertCondition(condition, message.add_must()));
   return gateway::DecodeFilter(FilterRef::Of(std::move(message)));
 }
 

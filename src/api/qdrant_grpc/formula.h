@@ -5,7 +5,8 @@
 
 namespace vectron::api::qdrant_grpc {
 
-// Errors: INVALID_ARGUMENT, LIMIT_EXCEEDED, and UNSUPPORTED for acosh, max and min.
-Status CopyFormula(const pb::Formula& in, gateway::FormulaQuery* out);
+// Converts a score formula and its default values to the gateway's type. Errors: INVALID_ARGUMENT,
+// LIMIT_EXCEEDED, and UNSUPPORTED for acosh, max and min.
+Status ConvertFormula(const pb::Formula& in, gateway::FormulaQuery* out);
 
 }  // namespace vectron::api::qdrant_grpc

@@ -139,7 +139,8 @@ Status DeleteVectorName(WriteRpc<pb::DeleteVectorNameRequest> rpc, const Request
 
 // Reads -----------------------------------------------------------------------------------------
 
-// For reads with an empty list of ids or queries, which clients do send.
+// Sends an empty response after checking that the collection exists. Used for reads with an empty
+// list of ids or queries, which some clients send.
 template <typename Request, typename Response>
 Status RespondEmpty(Rpc<Request, Response> rpc, const RequestOptions& options) {
   rpc.session()->FindCollection(
@@ -150,7 +151,7 @@ Status RespondEmpty(Rpc<Request, Response> rpc, const RequestOptions& options) {
 
 Status GetPoints(Rpc<pb::GetPoints, pb::GetResponse> rpc, const RequestOptions& options) {
   rest::RetrieveRequest read;
-  VECTRON_RETURN_IF_ERROR(CopySelectors(rpc.request(), &read));
+  VECTRON_RETURN_IF_ERROR(ConvertSelectors(rpc.request(), &read));
   VECTRON_ASSIGN_OR_RETURN(std::vector<PointId> ids, ToPointIds(rpc.request().ids()));
   if (ids.empty()) return RespondEmpty(rpc, options);
   const auto fill = [read](const gateway::RecordsReport& report, pb::GetResponse* out) {
@@ -165,10 +166,10 @@ Status GetPoints(Rpc<pb::GetPoints, pb::GetResponse> rpc, const RequestOptions& 
 Status Scroll(Rpc<pb::ScrollPoints, pb::ScrollResponse> rpc, const RequestOptions& options) {
   const pb::ScrollPoints& request = rpc.request();
   rest::ScrollBody read;
-  VECTRON_RETURN_IF_ERROR(CopySelectors(request, &read));
+  VECTRON_RETURN_IF_ERROR(ConvertSelectors(request, &read));
   VECTRON_ASSIGN_OR_RETURN(read.query.filter, ToFilter(request.filter()));
   if (request.has_limit()) {
-    VECTRON_RETURN_IF_ERROR(CopyCount("limit", request.limit(), 1, &read.query.limit));
+    VECTRON_RETURN_IF_ERROR(ConvertCount("limit", request.limit(), 1, &read.query.limit));
   }
   if (request.has_offset()) {
     VECTRON_ASSIGN_OR_RETURN(read.query.from, ToCursorId(request.offset()));
@@ -202,7 +203,7 @@ Status Facet(Rpc<pb::FacetCounts, pb::FacetResponse> rpc, const RequestOptions& 
   FieldAggregation facet;
   VECTRON_ASSIGN_OR_RETURN(facet.path, ToPath("key", request.key()));
   if (request.has_limit()) {
-    VECTRON_RETURN_IF_ERROR(CopyCount("limit", request.limit(), 1, &facet.limit));
+    VECTRON_RETURN_IF_ERROR(ConvertCount("limit", request.limit(), 1, &facet.limit));
   }
   VECTRON_ASSIGN_OR_RETURN(FilterRef filter, ToFilter(request.filter()));
   const auto fill = [](const gateway::AggregationReport& report, pb::FacetResponse* out) {
@@ -216,19 +217,20 @@ Status Facet(Rpc<pb::FacetCounts, pb::FacetResponse> rpc, const RequestOptions& 
 
 // Queries ---------------------------------------------------------------------------------------
 
-// `hits_of`(Response*) returns the list for the hits of the next query.
-template <typename Request, typename Response, typename HitsOf>
+// Runs `queries` and fills the response. `next_hit_list`(Response*) is called once per query and
+// returns the repeated field that receives that query's hits.
+template <typename Request, typename Response, typename NextHitList>
 Status RunQueries(Rpc<Request, Response> rpc, const RequestOptions& options,
-                  std::vector<rest::ParsedQuery> queries, HitsOf hits_of) {
+                  std::vector<rest::ParsedQuery> queries, NextHitList next_hit_list) {
   if (queries.empty()) return RespondEmpty(rpc, options);
   std::vector<gateway::QueryTree> trees;
   trees.reserve(queries.size());
   for (rest::ParsedQuery& query : queries) trees.push_back(std::move(query.tree));
   Select select = rest::UnionOfSelects(queries);
-  auto fill = [queries = std::move(queries), hits_of](const gateway::SearchReport& report,
-                                                      Response* out) -> Status {
+  auto fill = [queries = std::move(queries), next_hit_list](const gateway::SearchReport& report,
+                                                            Response* out) -> Status {
     for (size_t i = 0; i < queries.size(); ++i) {
-      VECTRON_RETURN_IF_ERROR(FillHits(report, i, queries[i], hits_of(out)));
+      VECTRON_RETURN_IF_ERROR(FillHits(report, i, queries[i], next_hit_list(out)));
     }
     return OkStatus();
   };
@@ -250,7 +252,8 @@ const auto& QueriesOf(const pb::SearchBatchPoints& batch) { return batch.search_
 const auto& QueriesOf(const pb::RecommendBatchPoints& batch) { return batch.recommend_points(); }
 const auto& QueriesOf(const pb::DiscoverBatchPoints& batch) { return batch.discover_points(); }
 
-// The batch's collection and options apply. Those of its queries are ignored.
+// Uses the collection name and request options of the batch, and ignores those of the individual
+// queries.
 template <typename Request, typename Response>
 Status QueryBatch(Rpc<Request, Response> rpc, const RequestOptions& options) {
   const size_t count_max = rpc.context().grpc.limits.batch_queries_max;

@@ -28,33 +28,33 @@ Status SetInput(StatusOr<NamedVector> vector, VectorInput* out) {
   return gateway::ChargeDecoded(sizeof(*out));
 }
 
-Status CopyInput(const pb::PointId& in, VectorInput* out) {
+Status ConvertInput(const pb::PointId& in, VectorInput* out) {
   VECTRON_ASSIGN_OR_RETURN(*out, ToPointId(in));
   return gateway::ChargeDecoded(sizeof(*out));
 }
-Status CopyInput(const pb::Vector& in, VectorInput* out) {
+Status ConvertInput(const pb::Vector& in, VectorInput* out) {
   return SetInput(ToVector(in, Bm25Role::kQuery), out);
 }
-Status CopyInput(const pb::VectorInput& in, VectorInput* out) {
-  return in.has_id() ? CopyInput(in.id(), out) : SetInput(ToVector(in), out);
+Status ConvertInput(const pb::VectorInput& in, VectorInput* out) {
+  return in.has_id() ? ConvertInput(in.id(), out) : SetInput(ToVector(in), out);
 }
-Status CopyInput(const pb::VectorExample& in, VectorInput* out) {
-  return in.has_vector() ? CopyInput(in.vector(), out) : CopyInput(in.id(), out);
+Status ConvertInput(const pb::VectorExample& in, VectorInput* out) {
+  return in.has_vector() ? ConvertInput(in.vector(), out) : ConvertInput(in.id(), out);
 }
 
 template <typename Message>
 Status AddInputs(const Repeated<Message>& in, std::vector<VectorInput>* out) {
   for (const Message& element : in)
-    VECTRON_RETURN_IF_ERROR(CopyInput(element, &out->emplace_back()));
+    VECTRON_RETURN_IF_ERROR(ConvertInput(element, &out->emplace_back()));
   return OkStatus();
 }
 
 template <typename Message>
-Status CopyPairs(const Repeated<Message>& in, std::vector<gateway::ContextPair>* out) {
+Status ConvertPairs(const Repeated<Message>& in, std::vector<gateway::ContextPair>* out) {
   for (const Message& element : in) {
     gateway::ContextPair& pair = out->emplace_back();
-    VECTRON_RETURN_IF_ERROR(CopyInput(element.positive(), &pair.positive));
-    VECTRON_RETURN_IF_ERROR(CopyInput(element.negative(), &pair.negative));
+    VECTRON_RETURN_IF_ERROR(ConvertInput(element.positive(), &pair.positive));
+    VECTRON_RETURN_IF_ERROR(ConvertInput(element.negative(), &pair.negative));
   }
   return OkStatus();
 }
@@ -68,7 +68,7 @@ Status CopyFinite(std::string_view name, float in, float* out) {
 }
 
 template <typename Message>
-Status CopyRecommend(const Message& in, gateway::RecommendQuery* out) {
+Status ConvertRecommend(const Message& in, gateway::RecommendQuery* out) {
   using Strategy = gateway::RecommendQuery::Strategy;
   // Indexed by pb::RecommendStrategy.
   constexpr Strategy kStrategies[] = {Strategy::kAverageVector, Strategy::kBestScore,
@@ -86,20 +86,20 @@ Status CopyRecommend(const Message& in, gateway::RecommendQuery* out) {
   return InvalidArgument("expected at least one positive or negative example");
 }
 
-Status CopyNearestWithMmr(const pb::NearestInputWithMmr& in, gateway::NearestQuery* out) {
+Status ConvertNearestWithMmr(const pb::NearestInputWithMmr& in, gateway::NearestQuery* out) {
   gateway::Mmr& mmr = out->mmr.emplace();
   mmr.candidate_count = in.mmr().candidates_limit();
   if (in.mmr().has_diversity()) {
     VECTRON_RETURN_IF_ERROR(CopyFinite("diversity", in.mmr().diversity(), &mmr.diversity));
   }
-  return CopyInput(in.nearest(), &out->vector);
+  return ConvertInput(in.nearest(), &out->vector);
 }
 
-Status CopyFeedback(const pb::RelevanceFeedbackInput& in, gateway::FeedbackQuery* out) {
+Status ConvertFeedback(const pb::RelevanceFeedbackInput& in, gateway::FeedbackQuery* out) {
   if (in.feedback().empty()) return InvalidArgument("'feedback' is empty");
   for (const pb::FeedbackItem& item : in.feedback()) {
     gateway::FeedbackQuery::Example& example = out->examples.emplace_back();
-    VECTRON_RETURN_IF_ERROR(CopyInput(item.example(), &example.vector));
+    VECTRON_RETURN_IF_ERROR(ConvertInput(item.example(), &example.vector));
     VECTRON_RETURN_IF_ERROR(CopyFinite("a feedback score", item.score(), &example.score));
   }
   if (in.strategy().has_naive()) {
@@ -109,34 +109,34 @@ Status CopyFeedback(const pb::RelevanceFeedbackInput& in, gateway::FeedbackQuery
     VECTRON_RETURN_IF_ERROR(CopyFinite("naive.c", naive.c(), &out->pair_weight));
     if (naive.b() < 0) return InvalidArgument("naive.b must not be negative");
   }
-  return CopyInput(in.target(), &out->target);
+  return ConvertInput(in.target(), &out->target);
 }
 
-Status CopyRrf(const pb::Rrf& in, gateway::FusionQuery* out) {
+Status ConvertRrf(const pb::Rrf& in, gateway::FusionQuery* out) {
   for (const float weight : in.weights()) {
     VECTRON_RETURN_IF_ERROR(CopyFinite("a weight", weight, &out->weights.emplace_back()));
   }
-  return in.has_k() ? CopyCount("rrf.k", in.k(), 1, &out->rrf_k) : OkStatus();
+  return in.has_k() ? ConvertCount("rrf.k", in.k(), 1, &out->rrf_k) : OkStatus();
 }
 
-Status CopyQuery(const pb::Query& in, QueryTree* tree) {
+Status ConvertQuery(const pb::Query& in, QueryTree* tree) {
   auto& query = tree->query;
   switch (in.variant_case()) {
     case pb::Query::kNearest:
-      return CopyInput(in.nearest(), &query.emplace<gateway::NearestQuery>().vector);
+      return ConvertInput(in.nearest(), &query.emplace<gateway::NearestQuery>().vector);
     case pb::Query::kNearestWithMmr:
-      return CopyNearestWithMmr(in.nearest_with_mmr(), &query.emplace<gateway::NearestQuery>());
+      return ConvertNearestWithMmr(in.nearest_with_mmr(), &query.emplace<gateway::NearestQuery>());
     case pb::Query::kRecommend:
-      return CopyRecommend(in.recommend(), &query.emplace<gateway::RecommendQuery>());
+      return ConvertRecommend(in.recommend(), &query.emplace<gateway::RecommendQuery>());
     case pb::Query::kDiscover: {
       auto& discover = query.emplace<gateway::DiscoverQuery>();
-      VECTRON_RETURN_IF_ERROR(CopyInput(in.discover().target(), &discover.target));
-      return CopyPairs(in.discover().context().pairs(), &discover.pairs);
+      VECTRON_RETURN_IF_ERROR(ConvertInput(in.discover().target(), &discover.target));
+      return ConvertPairs(in.discover().context().pairs(), &discover.pairs);
     }
     case pb::Query::kContext:
-      return CopyPairs(in.context().pairs(), &query.emplace<gateway::ContextQuery>().pairs);
+      return ConvertPairs(in.context().pairs(), &query.emplace<gateway::ContextQuery>().pairs);
     case pb::Query::kRelevanceFeedback:
-      return CopyFeedback(in.relevance_feedback(), &query.emplace<gateway::FeedbackQuery>());
+      return ConvertFeedback(in.relevance_feedback(), &query.emplace<gateway::FeedbackQuery>());
     case pb::Query::kOrderBy: {
       VECTRON_ASSIGN_OR_RETURN(query, ToOrderBy(in.order_by()));
       return OkStatus();
@@ -147,9 +147,9 @@ Status CopyQuery(const pb::Query& in, QueryTree* tree) {
       return pb::Fusion_IsValid(in.fusion()) ? OkStatus() : InvalidArgument("unknown fusion");
     }
     case pb::Query::kRrf:
-      return CopyRrf(in.rrf(), &query.emplace<gateway::FusionQuery>());
+      return ConvertRrf(in.rrf(), &query.emplace<gateway::FusionQuery>());
     case pb::Query::kFormula:
-      return CopyFormula(in.formula(), &query.emplace<gateway::FormulaQuery>());
+      return ConvertFormula(in.formula(), &query.emplace<gateway::FormulaQuery>());
     case pb::Query::kSample:
       query = gateway::SampleQuery{};
       return pb::Sample_IsValid(in.sample()) ? OkStatus() : InvalidArgument("unknown sample");
@@ -164,10 +164,10 @@ Status CopyQuery(const pb::Query& in, QueryTree* tree) {
 // Requests ------------------------------------------------------------------------------------
 
 // `indexed_only` and `acorn` only tune Qdrant's engine and are ignored.
-Status CopyParams(const pb::SearchParams& in, QueryTree* tree) {
+Status ConvertParams(const pb::SearchParams& in, QueryTree* tree) {
   if (in.has_hnsw_ef()) {
     uint32_t ef = 0;
-    VECTRON_RETURN_IF_ERROR(CopyCount("hnsw_ef", in.hnsw_ef(), 1, &ef));
+    VECTRON_RETURN_IF_ERROR(ConvertCount("hnsw_ef", in.hnsw_ef(), 1, &ef));
     tree->params.set_ef(ef);
   }
   tree->params.set_exact(in.exact());
@@ -183,7 +183,7 @@ Status CopyParams(const pb::SearchParams& in, QueryTree* tree) {
   return OkStatus();
 }
 
-Status CopyLookup(const pb::LookupLocation& in, QueryTree* tree) {
+Status ConvertLookup(const pb::LookupLocation& in, QueryTree* tree) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   if (in.collection_name().empty()) return InvalidArgument("lookup_from has no collection_name");
   tree->lookup_from = {in.collection_name(), in.vector_name()};
@@ -198,15 +198,15 @@ bool HasLimit(const Message& in) {
   return true;
 }
 
-// Copies the fields that query messages have in common, skipping those that `Message` lacks.
+// Converts the fields that query messages have in common, skipping those that `Message` lacks.
 template <typename Message>
-Status CopySettings(const Message& in, QueryTree* tree) {
+Status ConvertCommonFields(const Message& in, QueryTree* tree) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   VECTRON_ASSIGN_OR_RETURN(tree->filter, ToFilter(in.filter()));
-  VECTRON_RETURN_IF_ERROR(CopyParams(in.params(), tree));
-  if (HasLimit(in)) VECTRON_RETURN_IF_ERROR(CopyCount("limit", in.limit(), 1, &tree->limit));
+  VECTRON_RETURN_IF_ERROR(ConvertParams(in.params(), tree));
+  if (HasLimit(in)) VECTRON_RETURN_IF_ERROR(ConvertCount("limit", in.limit(), 1, &tree->limit));
   if constexpr (requires { in.offset(); }) {
-    VECTRON_RETURN_IF_ERROR(CopyCount("offset", in.offset(), 0, &tree->offset));
+    VECTRON_RETURN_IF_ERROR(ConvertCount("offset", in.offset(), 0, &tree->offset));
   }
   if constexpr (requires { in.score_threshold(); }) {
     float threshold = 0;
@@ -215,111 +215,117 @@ Status CopySettings(const Message& in, QueryTree* tree) {
   }
   if constexpr (requires { in.using_(); }) {
     tree->vector_name = in.using_();
-    return in.has_lookup_from() ? CopyLookup(in.lookup_from(), tree) : OkStatus();
+    return in.has_lookup_from() ? ConvertLookup(in.lookup_from(), tree) : OkStatus();
   } else {
     tree->vector_name = in.vector_name();
     return OkStatus();
   }
 }
 
-// `node_count` counts the prefetches of the whole tree.
+// Converts the query of `in` and, recursively, its prefetches. `node_count` is the running number
+// of prefetches in the whole tree.
 template <typename Message>
-Status CopyStages(const Message& in, size_t* node_count, QueryTree* tree) {
+Status ConvertQueryAndPrefetches(const Message& in, size_t* node_count, QueryTree* tree) {
   for (const pb::PrefetchQuery& message : in.prefetch()) {
     if (++*node_count >= gateway::kQueryNodesMax) {
       return InvalidArgument(fmt::format("more than {} prefetches", gateway::kQueryNodesMax - 1));
     }
     VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(QueryTree)));
     QueryTree& prefetch = tree->prefetches.emplace_back();
-    VECTRON_RETURN_IF_ERROR(CopySettings(message, &prefetch));
-    VECTRON_RETURN_IF_ERROR(CopyStages(message, node_count, &prefetch));
+    VECTRON_RETURN_IF_ERROR(ConvertCommonFields(message, &prefetch));
+    VECTRON_RETURN_IF_ERROR(ConvertQueryAndPrefetches(message, node_count, &prefetch));
   }
-  return in.has_query() ? CopyQuery(in.query(), tree) : OkStatus();
+  return in.has_query() ? ConvertQuery(in.query(), tree) : OkStatus();
 }
 
-Status CopyLegacyDiscover(const pb::DiscoverPoints& in, QueryTree* tree) {
+Status ConvertLegacyDiscover(const pb::DiscoverPoints& in, QueryTree* tree) {
   if (in.target().has_single()) {
     auto& discover = tree->query.emplace<gateway::DiscoverQuery>();
-    VECTRON_RETURN_IF_ERROR(CopyInput(in.target().single(), &discover.target));
-    return CopyPairs(in.context(), &discover.pairs);
+    VECTRON_RETURN_IF_ERROR(ConvertInput(in.target().single(), &discover.target));
+    return ConvertPairs(in.context(), &discover.pairs);
   }
   if (in.context().empty()) return InvalidArgument("'target' or 'context' is missing");
-  return CopyPairs(in.context(), &tree->query.emplace<gateway::ContextQuery>().pairs);
+  return ConvertPairs(in.context(), &tree->query.emplace<gateway::ContextQuery>().pairs);
 }
 
 // `Message` is a query, search, recommend or discover request, with or without groups.
 template <typename Message>
-Status CopyTree(const Message& in, QueryTree* tree) {
-  VECTRON_RETURN_IF_ERROR(CopySettings(in, tree));
+Status ConvertTree(const Message& in, QueryTree* tree) {
+  VECTRON_RETURN_IF_ERROR(ConvertCommonFields(in, tree));
   if constexpr (requires { in.prefetch(); }) {
     size_t node_count = 0;
-    return CopyStages(in, &node_count, tree);
+    return ConvertQueryAndPrefetches(in, &node_count, tree);
   } else if constexpr (requires { in.vector(); }) {
     return SetInput(
         ToVector(in.vector(), in.has_sparse_indices() ? &in.sparse_indices().data() : nullptr),
         &tree->query.emplace<gateway::NearestQuery>().vector);
   } else if constexpr (requires { in.positive(); }) {
-    return CopyRecommend(in, &tree->query.emplace<gateway::RecommendQuery>());
+    return ConvertRecommend(in, &tree->query.emplace<gateway::RecommendQuery>());
   } else {
-    return CopyLegacyDiscover(in, tree);
+    return ConvertLegacyDiscover(in, tree);
   }
 }
 
 template <typename Message>
-StatusOr<rest::ParsedQuery> ToAnyQuery(const Message& in) {
+StatusOr<rest::ParsedQuery> ToParsedQuery(const Message& in) {
   rest::ParsedQuery query;
-  VECTRON_RETURN_IF_ERROR(CopyTree(in, &query.tree));
-  VECTRON_RETURN_IF_ERROR(CopySelectors(in, &query));
+  VECTRON_RETURN_IF_ERROR(ConvertTree(in, &query.tree));
+  VECTRON_RETURN_IF_ERROR(ConvertSelectors(in, &query));
   return query;
 }
 
 template <typename Message>
-StatusOr<rest::ParsedGroups> ToAnyGroups(const Message& in, bool has_group_size) {
+StatusOr<rest::ParsedGroups> ToParsedGroups(const Message& in, bool has_group_size) {
   rest::ParsedGroups groups;
-  VECTRON_RETURN_IF_ERROR(CopyTree(in, &groups.query.query));
-  VECTRON_RETURN_IF_ERROR(CopySelectors(in, &groups));
+  VECTRON_RETURN_IF_ERROR(ConvertTree(in, &groups.query.query));
+  VECTRON_RETURN_IF_ERROR(ConvertSelectors(in, &groups));
   VECTRON_ASSIGN_OR_RETURN(groups.query.group_by, ToPath("group_by", in.group_by()));
   if (has_group_size) {
-    VECTRON_RETURN_IF_ERROR(CopyCount("group_size", in.group_size(), 1, &groups.query.group_size));
+    VECTRON_RETURN_IF_ERROR(
+        ConvertCount("group_size", in.group_size(), 1, &groups.query.group_size));
   }
   if (!in.has_with_lookup()) return groups;
   const std::string& collection = in.with_lookup().collection();
   if (collection.empty()) return InvalidArgument("with_lookup has no collection");
   groups.query.lookup_collection = collection;
   groups.lookup = rest::ParsedGroups::Lookup{.collection = collection};
-  VECTRON_RETURN_IF_ERROR(CopySelectors(in.with_lookup(), &*groups.lookup));
+  VECTRON_RETURN_IF_ERROR(ConvertSelectors(in.with_lookup(), &*groups.lookup));
   return groups;
 }
 
 }  // namespace
 
-StatusOr<rest::ParsedQuery> ToQuery(const pb::QueryPoints& request) { return ToAnyQuery(request); }
-StatusOr<rest::ParsedQuery> ToQuery(const pb::SearchPoints& request) { return ToAnyQuery(request); }
+StatusOr<rest::ParsedQuery> ToQuery(const pb::QueryPoints& request) {
+  return ToParsedQuery(request);
+}
+StatusOr<rest::ParsedQuery> ToQuery(const pb::SearchPoints& request) {
+  return ToParsedQuery(request);
+}
 StatusOr<rest::ParsedQuery> ToQuery(const pb::RecommendPoints& request) {
-  return ToAnyQuery(request);
+  return ToParsedQuery(request);
 }
 StatusOr<rest::ParsedQuery> ToQuery(const pb::DiscoverPoints& request) {
-  return ToAnyQuery(request);
+  return ToParsedQuery(request);
 }
 
 StatusOr<rest::ParsedGroups> ToGroups(const pb::QueryPointGroups& request) {
-  return ToAnyGroups(request, request.has_group_size());
+  return ToParsedGroups(request, request.has_group_size());
 }
 StatusOr<rest::ParsedGroups> ToGroups(const pb::SearchPointGroups& request) {
-  return ToAnyGroups(request, /*has_group_size=*/true);
+  return ToParsedGroups(request, /*has_group_size=*/true);
 }
 StatusOr<rest::ParsedGroups> ToGroups(const pb::RecommendPointGroups& request) {
-  return ToAnyGroups(request, /*has_group_size=*/true);
+  return ToParsedGroups(request, /*has_group_size=*/true);
 }
 
 StatusOr<gateway::MatrixQuery> ToMatrixQuery(const pb::SearchMatrixPoints& request) {
   gateway::MatrixQuery query{.vector_name = request.using_()};
   VECTRON_ASSIGN_OR_RETURN(query.filter, ToFilter(request.filter()));
   if (request.has_sample()) {
-    VECTRON_RETURN_IF_ERROR(CopyCount("sample", request.sample(), 2, &query.sample_count));
+    VECTRON_RETURN_IF_ERROR(ConvertCount("sample", request.sample(), 2, &query.sample_count));
   }
   if (request.has_limit()) {
-    VECTRON_RETURN_IF_ERROR(CopyCount("limit", request.limit(), 1, &query.limit));
+    VECTRON_RETURN_IF_ERROR(ConvertCount("limit", request.limit(), 1, &query.limit));
   }
   return query;
 }

@@ -3,7 +3,7 @@
 #include "api/qdrant_grpc/fields.h"
 #include "api/rest/dialect/query_json.h"
 
-// Converts queries to the same types as the REST API does, and so with the same defaults.
+// Converts query requests to the types that the REST API uses, so both APIs have the same defaults.
 
 namespace vectron::api::qdrant_grpc {
 

@@ -50,7 +50,8 @@ void FillOrderValue(const OrderValue& value, pb::OrderValue* out) {
   out->set_float_(std::visit([](auto number) { return static_cast<double>(number); }, value));
 }
 
-// Converts records with the selectors of one query. Keeps references to its arguments.
+// Converts records to messages, applying one query's payload and vector selectors. Keeps references
+// to its arguments.
 class RecordFiller {
  public:
   RecordFiller(const rest::PayloadSelector& payload, const rest::VectorSelector& vectors,
@@ -86,7 +87,8 @@ class RecordFiller {
   }
 
  private:
-  // Each vector of a multivector becomes a message, which can be far larger than its components.
+  // Adds the per-message overhead of multivectors to the report's memory usage. Each vector of a
+  // multivector becomes a message, which can be far larger than its components.
   Status ChargeMultivectors(const Record& record) const {
     constexpr size_t kMessageBytes = 80;
     size_t count = 0;
@@ -95,7 +97,7 @@ class RecordFiller {
   }
 
   Status FillPayload(const std::string& payload, ValueMap* out) const {
-    // Two bytes of JSON can become a message of this size.
+    // Estimated memory per pb::Value, which can come from as little as two bytes of JSON.
     constexpr size_t kValueBytes = 64;
     VECTRON_ASSIGN_OR_RETURN(const std::string selected, rest::SelectPayload(payload, payload_));
     VECTRON_ASSIGN_OR_RETURN(const size_t value_count, FillValues(selected, out));
@@ -107,12 +109,12 @@ class RecordFiller {
   const gateway::ReportMemory& memory_;
 };
 
-// Only strings and integers form groups.
+// A group id is always a string or an integer.
 void FillGroupId(const AggregationValue& value, pb::GroupId* out) {
   if (const auto* text = std::get_if<std::string>(&value)) {
     out->set_string_value(*text);
-  } else if (const auto* large = std::get_if<uint64_t>(&value)) {
-    out->set_unsigned_value(*large);
+  } else if (const auto* unsigned_integer = std::get_if<uint64_t>(&value)) {
+    out->set_unsigned_value(*unsigned_integer);
   } else if (const auto* integer = std::get_if<int64_t>(&value)) {
     *integer < 0 ? out->set_integer_value(*integer) : out->set_unsigned_value(*integer);
   }

@@ -19,7 +19,7 @@ namespace vectron::api::qdrant_grpc {
 struct Context : ServiceOptions {
   explicit Context(const ServiceOptions& options) : ServiceOptions(options) {}
 
-  // For methods that block on a backup target.
+  // Runs the methods that do blocking I/O on a backup target.
   const std::unique_ptr<ThreadPool> blocking_pool = std::make_unique<ThreadPool>(
       ThreadPool::Options{.name = "grpc-backup", .thread_count = 1, .queue_count_max = 64});
 };
@@ -40,8 +40,9 @@ class Rpc {
   const Context& context() const { return *context_; }
   bool is_cancelled() const { return call_->cancelled().load(); }
 
-  // Validates the fields that REST has as URL parameters. `wait`, `ordering` and the consistency
-  // level have no effect, because writes and reads are always at least as strong as requested.
+  // Builds the request options from the fields that the REST API takes as URL parameters. `wait`,
+  // `ordering` and the consistency level have no effect, because writes and reads are always at
+  // least as strong as requested.
   StatusOr<gateway::RequestOptions> Options() const {
     const Deadline client_deadline = call_->DeadlineFromNow(*context_->grpc.clock);
     gateway::RequestOptions options{.deadline = client_deadline,
@@ -71,7 +72,8 @@ class Rpc {
   }
 
   // Returns a callback that finishes the call, with the error or with the result of
-  // `fill`(const T&, Response*). `fill` is charged to the budget of the report, if it has one.
+  // `fill`(const T&, Response*). If the result has a budget, the work done by `fill` counts against
+  // it.
   template <typename T, typename Fill>
   Callback<T> Respond(Fill fill) const {
     return [rpc = *this, fill = std::move(fill)](const StatusOr<T>& result) {

@@ -19,7 +19,7 @@ using google::protobuf::FieldDescriptor;
 using google::protobuf::Message;
 using google::protobuf::Reflection;
 
-// Where the formats differ ----------------------------------------------------------------------
+// Differences between the protobuf and JSON formats ---------------------------------------------
 
 // Returns the name of the JSON member, or "" if there is none.
 std::string_view MemberName(const FieldDescriptor& field) {
@@ -32,7 +32,8 @@ std::string_view MemberName(const FieldDescriptor& field) {
   return is_omitted ? std::string_view() : name;
 }
 
-// In JSON, a wrapper is the value of its one field that is set.
+// A wrapper message has no JSON object of its own. It is written as the value of its only set
+// field.
 bool IsWrapper(const Descriptor& type) {
   return rest::IsOneOf(
       type.name(), {"VectorsConfig", "VectorsConfigDiff", "VectorParamsMap", "VectorParamsDiffMap",
@@ -40,18 +41,18 @@ bool IsWrapper(const Descriptor& type) {
                     "MaxOptimizationThreads", "BinaryQuantizationQueryEncoding"});
 }
 
-// In JSON, a tagged union is its one field that is set, with the additional member "type".
+// A tagged union is written to JSON as the object of its only set field, plus a "type" member.
 bool IsTaggedUnion(const Descriptor& type) {
   return rest::IsOneOf(type.name(), {"PayloadIndexParams", "StemmingAlgorithm"});
 }
 
-// "keyword" for keyword_index_params.
+// Returns the "type" value for a field of a tagged union, e.g. "keyword" for keyword_index_params.
 std::string_view TagOf(const FieldDescriptor& field) {
   const std::string_view name = field.name();
   return name == "disabled" ? "none" : name.substr(0, name.find('_'));
 }
 
-// Most values are in snake case: "max_sim" for MaxSim.
+// Returns the JSON string for an enum value. Most are in snake case, e.g. "max_sim" for MaxSim.
 std::string EnumText(const EnumValueDescriptor& value) {
   if (rest::IsOneOf(value.type()->name(), {"Distance", "ReplicaState"})) return value.name();
   std::string text;
@@ -69,7 +70,8 @@ bool IsUnsetValue(const EnumValueDescriptor& value) {
 
 // Messages to JSON ------------------------------------------------------------------------------
 
-// The entries of a map field, as messages with the fields `key` and `value`.
+// Writes a map field as a JSON object. Reflection exposes its entries as messages with the fields
+// `key` and `value`.
 Status WriteMap(const Message& message, const FieldDescriptor& field, JsonWriter* json) {
   const Reflection& reflection = *message.GetReflection();
   json->Begin('{');
@@ -87,7 +89,7 @@ Status WriteMap(const Message& message, const FieldDescriptor& field, JsonWriter
 Status WriteField(const Message& message, const FieldDescriptor& field, JsonWriter* json) {
   const Reflection& reflection = *message.GetReflection();
   if (field.is_map()) return WriteMap(message, field, json);
-  if (field.is_repeated()) {  // Settings have only lists of strings.
+  if (field.is_repeated()) {  // All repeated settings fields hold strings.
     json->Begin('[');
     for (int i = 0; i < reflection.FieldSize(message, &field); ++i) {
       json->Value(std::string_view(reflection.GetRepeatedString(message, &field, i)));
@@ -226,7 +228,7 @@ void FillMessage(const pb::Value& value, Message* out) {
     const bool is_unnamed = MemberOf(value, "size").has_integer_value();
     return FillField(value, *type.FindFieldByName(is_unnamed ? "params" : "params_map"), out);
   }
-  if (value.has_string_value() && type.name() == "OptimizerStatus") {  // "ok"
+  if (value.has_string_value() && type.name() == "OptimizerStatus") {  // The string is "ok".
     return out->GetReflection()->SetBool(out, type.FindFieldByName("ok"), true);
   }
   if (value.has_string_value() && type.name() == "StopwordsSet") {  // One language.
@@ -264,7 +266,8 @@ Status WriteSettings(const Message& message, JsonWriter* json) {
     json->Value("Disabled");
     return OkStatus();
   }
-  // Unlike a new collection, an update has the unnamed vector under the name "".
+  // In the JSON of an update, the unnamed vector is nested under the key "". In the JSON that
+  // creates a collection, it is not nested.
   const bool is_unnamed_update = type.name() == "VectorsConfigDiff" && first_name == "params";
   if (first != nullptr && IsWrapper(type) && !is_unnamed_update) {
     return WriteField(message, *first, json);

@@ -13,8 +13,8 @@
 
 namespace vectron::api::qdrant_grpc {
 
-// Omits `collection_name` and `timeout`, which REST has in the URL. Errors: INVALID_ARGUMENT for an
-// unknown enum value, and those of WriteValue.
+// Writes `message` as REST JSON. Omits `collection_name` and `timeout`, which REST takes from the
+// URL. Errors: INVALID_ARGUMENT for an unknown enum value, and those of WriteValue.
 Status WriteSettings(const google::protobuf::Message& message, JsonWriter* json);
 StatusOr<std::string> ToSettingsJson(const google::protobuf::Message& message);
 

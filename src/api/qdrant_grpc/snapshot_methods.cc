@@ -36,8 +36,9 @@ void RunBlocking(AnyRpc rpc, std::function<Status()> task) {
     rpc.Finish(MakeError(Reason::kOverloaded, "too many backup requests are waiting"));
 }
 
-// Like RunBlocking, with the request's collection. An alias is resolved. An unknown name is passed
-// on as it is, because snapshots outlive their collection.
+// Like RunBlocking, but checks for manage access and passes the request's collection name to
+// `task`. An alias is resolved first. An unknown name is passed on unchanged, because snapshots
+// outlive their collection.
 template <typename AnyRpc>
 Status RunForCollection(AnyRpc rpc, Deadline deadline,
                         std::function<Status(const std::string& collection)> task) {
@@ -54,8 +55,8 @@ Status RunForCollection(AnyRpc rpc, Deadline deadline,
   return OkStatus();
 }
 
-// Queues a job with `start`(callback) and audits it. Calls `on_success`(JobInfo) if the job
-// succeeds, and otherwise finishes the call or returns the error.
+// Queues a job with `start`(callback) and records it in the audit log. Calls `on_success`(JobInfo)
+// if the job succeeds, and otherwise finishes the call or returns the error.
 template <typename AnyRpc, typename Start, typename OnSuccess>
 Status RunJob(AnyRpc rpc, const Start& start, OnSuccess on_success) {
   // The job may finish the call, and so release the session, before `start` returns.
