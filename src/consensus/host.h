@@ -212,7 +212,7 @@ class Host {
   // need a snapshot. Does not block. Returns OK once the log is truncated and no snapshot of the
   // group is on the local disk. Until then, returns UNAVAILABLE with the reason.
   virtual Status ReleaseLog(GroupId group, LogIndex index) = 0;
-  // Rewrites the log files without the truncated and abandoned entries of all groups. Blocks the
+  // Rewrites the log files without the truncated and discarded entries of all groups. Blocks the
   // caller but not writes. Errors: DISK_FULL, SHUTTING_DOWN, or CANCELLED once `cancelled` is set.
   virtual Status PurgeLog(const std::atomic<bool>& cancelled) = 0;
   // Whether the log files may hold entries of a destroyed group, or ones that a snapshot replaced.

@@ -21,7 +21,7 @@ constexpr std::chrono::seconds kRunTime{10};
 constexpr Duration kPauseMax = std::chrono::minutes(1);
 // Delays purging the log entries of destroyed groups, so that all shards of a dropped collection
 // share one purge.
-constexpr std::chrono::seconds kAbandonedDelay{10};
+constexpr std::chrono::seconds kDiscardedEntriesPurgeDelay{10};
 // How long to wait for lagging replicas and snapshot transfers. The timeout for a requested
 // compaction exceeds the minute for which an interrupted transfer is kept.
 constexpr std::chrono::seconds kAutomaticLogTimeout{10};
@@ -105,7 +105,7 @@ void Compactor::Tick() {
     if (!ShouldRun(*job)) job->cancelled = true;
   }
   if (!environment_.host->HasDiscardedEntries()) log_clean_at_ = now;
-  bool has_work = now - log_clean_at_ >= kAbandonedDelay;
+  bool has_work = now - log_clean_at_ >= kDiscardedEntriesPurgeDelay;
   std::map<ShardId, Replica> previous = std::exchange(replicas_, {});
   for (const HostedShardPtr& hosted : environment_.table->All()) {
     const shard::Garbage garbage = hosted->shard->garbage();
@@ -204,10 +204,10 @@ std::unique_ptr<Compactor::Job> Compactor::Begin(ShardId shard, const cluster::R
 }
 
 void Compactor::Finish(const std::vector<std::unique_ptr<Job>>& jobs) {
-  const bool has_abandoned = environment_.host->HasDiscardedEntries();
+  const bool has_discarded_entries = environment_.host->HasDiscardedEntries();
   uint64_t record_bytes = 0;
   Status purged;
-  if (has_abandoned ||
+  if (has_discarded_entries ||
       std::any_of(jobs.begin(), jobs.end(), [](const auto& job) { return job->status.ok(); })) {
     purged = environment_.host->PurgeLog(stopping_);
     if (!purged.ok()) VECTRON_LOG_WARN("cannot purge the Raft log: {}", purged.ToString());
@@ -229,7 +229,8 @@ void Compactor::Finish(const std::vector<std::unique_ptr<Job>>& jobs) {
     jobs_.erase(job.get());
     replicas_.erase(job->shard);
   }
-  if (has_abandoned || record_bytes >= kStaleCacheBytes) environment_.resources->DropCachedBlocks();
+  if (has_discarded_entries || record_bytes >= kStaleCacheBytes)
+    environment_.resources->DropCachedBlocks();
   ReleaseFreeHeap();
 }
 
