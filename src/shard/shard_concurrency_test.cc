@@ -233,11 +233,11 @@ TEST_F(ShardConcurrencyTest, AllOperationsRunConcurrently) {
     SearchQuery query;
     query.vector = Vector(3);
     query.k = 10;
-    expect_ok(shard_->Search(query, kAll).status());
+    expect_ok(shard_->Search(query, kSelectAll).status());
   });
   Spawn("scroll", [&] {
-    expect_ok(shard_->Scroll({.from = std::nullopt, .limit = 20}, kAll).status());
-    expect_ok(shard_->Get(std::vector<PointId>{PointId(1), PointId("s2")}, kAll).status());
+    expect_ok(shard_->Scroll({.from = std::nullopt, .limit = 20}, kSelectAll).status());
+    expect_ok(shard_->Get(std::vector<PointId>{PointId(1), PointId("s2")}, kSelectAll).status());
     shard_->Stats();
     shard_->IndexingBacklog();
     shard_->CurrentStateHash();

@@ -258,7 +258,7 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   expect_corruption(shard_->CorruptionStatus());
   expect_corruption(shard_->Scrub(1).status());
   expect_corruption(shard_->Search(query, {}).status());
-  expect_corruption(shard_->Get(std::vector<PointId>{PointId(1)}, kAll).status());
+  expect_corruption(shard_->Get(std::vector<PointId>{PointId(1)}, kSelectAll).status());
   expect_corruption(shard_->Scroll({}, {}).status());
   expect_corruption(shard_->SaveSnapshot(dir_.Join("snapshot")).status());
   expect_corruption(shard_->Close());
@@ -290,7 +290,7 @@ TEST_F(ShardRecoveryTest, ReadDetectsCorruptionAndShardStopsServing) {
   FlipByte(FilesWithSuffix(StateDir() + "/store", ".blob").front(), 30 + 200);
   Start();
   const auto get = [&](uint64_t id) {
-    return shard_->Get(std::vector<PointId>{PointId(id)}, kAll).status();
+    return shard_->Get(std::vector<PointId>{PointId(id)}, kSelectAll).status();
   };
   EXPECT_TRUE(get(1).ok());
   EXPECT_EQ(ReasonOf(get(0)), Reason::kCorruption) << get(0);
@@ -481,7 +481,7 @@ TEST_F(ShardRecoveryTest, FullDiskRejectsWritesServesReadsAndResumes) {
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(30));
   EXPECT_EQ(shard_->SeenIndex(), LogIndex(30));
   EXPECT_EQ(shard_->DurableIndex(), LogIndex(20));
-  EXPECT_TRUE(shard_->Scroll({}, kAll).ok());
+  EXPECT_TRUE(shard_->Scroll({}, kSelectAll).ok());
 
   disk_.SetFull(false);
   while (!shard_->StoreHealth().ok()) {

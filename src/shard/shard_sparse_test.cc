@@ -85,7 +85,7 @@ TEST_F(ShardSparseTest, SupportsFiltersAndRecordSelection) {
       return a.second != b.second ? a.second > b.second : a.first < b.first;
     });
     EXPECT_EQ(Search(query), expected);
-    EXPECT_EQ(Search(query, kAll), expected);
+    EXPECT_EQ(Search(query, kSelectAll), expected);
 
     const auto aggregation =
         shard_->Aggregate({SparseIndexAggregation{"words", {0, 3, 7, 90}}, query.filter});
@@ -103,7 +103,7 @@ TEST_F(ShardSparseTest, SupportsFiltersAndRecordSelection) {
   }
   query.k = 1;
   query.filter = {};
-  const auto best = shard_->Search(query, kAll);
+  const auto best = shard_->Search(query, kSelectAll);
   ASSERT_TRUE(best.ok()) << best.status();
   ASSERT_EQ(best->size(), 1);
   const Record& record = best->front().record;

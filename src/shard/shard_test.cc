@@ -45,7 +45,7 @@ class ShardTest : public ShardFixture {
     return query;
   }
   Record GetOne(PointId id) {
-    const auto records = shard_->Get(std::vector<PointId>{id}, kAll);
+    const auto records = shard_->Get(std::vector<PointId>{id}, kSelectAll);
     EXPECT_TRUE(records.ok()) << records.status();
     EXPECT_EQ(records->size(), 1u);
     return records->empty() ? Record{} : records->front();
@@ -231,7 +231,7 @@ TEST_F(ShardTest, DeletesIgnoreMissingIdsAndCountTheOthers) {
   EXPECT_EQ(*Write(DeletePoints{{PointId(2), PointId(3), PointId(2)}}), 1u);
   EXPECT_EQ(*Write(DeletePoints{{PointId(3)}}), 0u);
   EXPECT_THAT(Ids(*Search(QueryNear(2))), ElementsAre(1));
-  EXPECT_TRUE(shard_->Get(std::vector<PointId>{PointId(2)}, kAll)->empty());
+  EXPECT_TRUE(shard_->Get(std::vector<PointId>{PointId(2)}, kSelectAll)->empty());
   ASSERT_TRUE(Upsert({{PointId(2), {DefaultVector(7)}, ""}}).ok());
   ExpectEqualToModel();
 }
@@ -521,8 +521,8 @@ TEST_F(ShardTest, NotAfterSkipsPointsWrittenLater) {
     return *DecodeWriteResult(*applied->front());
   };
   EXPECT_EQ(write(SetPayload{ids, R"({"seen":1})"}), 1u);
-  EXPECT_EQ(shard_->Get(ids, kAll)->at(0).payload.find("seen") == std::string::npos, false);
-  EXPECT_EQ(shard_->Get(ids, kAll)->at(1).payload.find("seen"), std::string::npos);
+  EXPECT_EQ(shard_->Get(ids, kSelectAll)->at(0).payload.find("seen") == std::string::npos, false);
+  EXPECT_EQ(shard_->Get(ids, kSelectAll)->at(1).payload.find("seen"), std::string::npos);
   // The SetPayload above rewrote point 1, so it is now skipped too.
   EXPECT_EQ(write(DeletePoints{ids}), 0u);
   EXPECT_EQ(write(DeletePoints{{PointId(3)}}), 1u);

@@ -334,7 +334,7 @@ Status WriteStage::LoadVectors(std::span<const size_t> positions, Status* reject
                                store_.ReadVectors(point.key, point.record.header, {}, nullptr));
       loaded.emplace_back(&point, std::move(vectors));
     }
-    // StagedPoint vectors must cost the same as stored ones, because replicas batch entries
+    // Staged vectors must cost the same as stored ones, because replicas batch entries
     // differently.
     for (const NamedVector& vector : point.vectors_changed ? point.vectors : loaded.back().second) {
       ChargeWork(ContentBytes(vector) * kWorkPerByte);

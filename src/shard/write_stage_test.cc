@@ -23,7 +23,7 @@ using ::testing::HasSubstr;
 
 constexpr uint64_t kNoLimit = std::numeric_limits<uint64_t>::max();
 
-std::string Text(char key, size_t bytes) {
+std::string PayloadWithString(char key, size_t bytes) {
   return fmt::format(R"({{"{}":"{}"}})", key, std::string(bytes, 'x'));
 }
 
@@ -33,7 +33,7 @@ std::vector<PointId> Ids(uint64_t count) {
   return ids;
 }
 
-UpsertPoints Points(uint64_t first, uint64_t count, const std::string& payload) {
+UpsertPoints MakeUpsert(uint64_t first, uint64_t count, const std::string& payload) {
   UpsertPoints op;
   for (uint64_t id = first; id < first + count; ++id) {
     op.points.push_back({PointId(id), {{"", std::vector<float>(8, 1)}}, payload});
@@ -82,7 +82,7 @@ class WriteStageTest : public ShardFixture {
   // Stores and flushes points 1 to `count`, with payloads of nearly 1 MiB each.
   void StoreLarge(uint64_t count) {
     for (uint64_t first = 1; first <= count; first += 16) {
-      log_.push_back({{}, EncodeCommand(Points(first, 16, Text('a', 1'000'000)))});
+      log_.push_back({{}, EncodeCommand(MakeUpsert(first, 16, PayloadWithString('a', 1'000'000)))});
       ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
       MakeDurable();
       log_.back().command.clear();
@@ -91,8 +91,8 @@ class WriteStageTest : public ShardFixture {
 };
 
 TEST_F(WriteStageTest, OldLogEntriesReplayWithOldFilterSemantics) {
-  ASSERT_TRUE(Write(Points(1, 1, R"({"t":1800000000000000001})")).ok());
-  UpsertPoints update = Points(1, 1, "{}");
+  ASSERT_TRUE(Write(MakeUpsert(1, 1, R"({"t":1800000000000000001})")).ok());
+  UpsertPoints update = MakeUpsert(1, 1, "{}");
   const std::string json = R"({"must":{"key":"t","range":{"lte":1800000000000000000}}})";
   update.condition = JsonFilter(json);
   EXPECT_EQ(*Write(update), 0u);
@@ -109,11 +109,11 @@ TEST_F(WriteStageTest, OldLogEntriesReplayWithOldFilterSemantics) {
 }
 
 TEST_F(WriteStageTest, EntryLimitsTotalSizeOfChangedPayloads) {
-  // More than one read batch.
+  // Use more than kRecordsPerRead points, so that the records are read in several batches.
   const std::vector<PointId> ids = Ids(150);
-  ASSERT_TRUE(Write(Points(1, 150, Text('a', 1000))).ok());
+  ASSERT_TRUE(Write(MakeUpsert(1, 150, PayloadWithString('a', 1000))).ok());
   const std::vector<WriteOp> ops = {SetPayload{ids, R"({"b":1})"}, DeletePayloadKeys{ids, {"b"}},
-                                    OverwritePayload{ids, Text('c', 1000)}};
+                                    OverwritePayload{ids, PayloadWithString('c', 1000)}};
   for (const WriteOp& op : ops) {
     const Status rejection = Apply(op, 100'000);
     EXPECT_EQ(ReasonOf(rejection), Reason::kLimitExceeded);
@@ -125,7 +125,7 @@ TEST_F(WriteStageTest, EntryLimitsTotalSizeOfChangedPayloads) {
   EXPECT_TRUE(Apply(SetPayload{{ids[0]}, R"({"b":1})"}, 100).ok());
   // The limit applies to the resulting payloads, not the old ones. Legacy entries are unlimited.
   EXPECT_TRUE(Apply(OverwritePayload{ids, "{}"}, 300).ok());
-  EXPECT_TRUE(Apply(OverwritePayload{ids, Text('d', 1000)}, kNoLimit).ok());
+  EXPECT_TRUE(Apply(OverwritePayload{ids, PayloadWithString('d', 1000)}, kNoLimit).ok());
   EXPECT_TRUE(Apply(ClearPayload{ids}, 1).ok());
   ExpectEqualToModel();
 }
@@ -134,15 +134,15 @@ TEST_F(WriteStageTest, RejectedWriteRollsBackToPreviousEntryInBatch) {
   const std::vector<PointId> ids = Ids(100);
   std::vector<PointId> extended_ids = ids;
   extended_ids.emplace_back(1000);
-  ASSERT_TRUE(Write(Points(51, 50, Text('s', 10))).ok());
+  ASSERT_TRUE(Write(MakeUpsert(51, 50, PayloadWithString('s', 10))).ok());
   const auto outcomes = WriteInOneBatch({
-      Points(1, 60, Text('a', 10)),
+      MakeUpsert(1, 60, PayloadWithString('a', 10)),
       SetPayload{extended_ids, R"({"b":1})"},
       SetPayload{ids, R"({"b":2})"},
       OverwritePayload{extended_ids, "{}"},
       DeletePoints{{PointId(70), PointId(30)}},
       DeletePayloadKeys{ids, {"a"}},
-      UpsertPoints{{{PointId(30), {}, Text('v', 10)}}},
+      UpsertPoints{{{PointId(30), {}, PayloadWithString('v', 10)}}},
       ClearPayload{extended_ids},
       SetPayload{{PointId(30), PointId(71)}, R"({"c":3})"},
   });
@@ -159,21 +159,21 @@ TEST_F(WriteStageTest, RejectedWriteRollsBackToPreviousEntryInBatch) {
   ExpectEqualToModel();
 }
 
-std::string Version(int version) { return fmt::format(R"({{"version":{}}})", version); }
+std::string VersionPayload(int version) { return fmt::format(R"({{"version":{}}})", version); }
 FilterRef OlderThan(int version) {
   return JsonFilter(fmt::format(R"({{"must":{{"key":"version","range":{{"lt":{}}}}}}})", version));
 }
 
 TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
   const auto outcomes = WriteInOneBatch({
-      UpsertPoints{{{PointId(1), {}, Version(5)}, {PointId(2), {}, Version(3)}}},
-      // 1 stays, 2 is replaced, 3 is new.
-      UpsertPoints{Points(1, 3, Version(4)).points, UpdateMode::kUpsert, OlderThan(4)},
-      SetPayload{{PointId(1)}, Version(1)},
-      UpsertPoints{Points(1, 2, Version(2)).points, UpdateMode::kUpsert, OlderThan(2)},
-      UpsertPoints{Points(1, 1, "{}").points, UpdateMode::kUpsert,
+      UpsertPoints{{{PointId(1), {}, VersionPayload(5)}, {PointId(2), {}, VersionPayload(3)}}},
+      // Point 1 is unchanged, point 2 is replaced and point 3 is inserted.
+      UpsertPoints{MakeUpsert(1, 3, VersionPayload(4)).points, UpdateMode::kUpsert, OlderThan(4)},
+      SetPayload{{PointId(1)}, VersionPayload(1)},
+      UpsertPoints{MakeUpsert(1, 2, VersionPayload(2)).points, UpdateMode::kUpsert, OlderThan(2)},
+      UpsertPoints{MakeUpsert(1, 1, "{}").points, UpdateMode::kUpsert,
                    JsonFilter(R"({"must":{"has_vector":"x"}})")},
-      UpsertPoints{Points(1, 1, Version(9)).points, UpdateMode::kUpsert,
+      UpsertPoints{MakeUpsert(1, 1, VersionPayload(9)).points, UpdateMode::kUpsert,
                    JsonFilter(R"({"must":[{"has_vector":""},{"has_id":[1]}]})")},
   });
   const std::vector<uint64_t> changed = {2, 2, 1, 1, 0, 1};
@@ -184,21 +184,26 @@ TEST_F(WriteStageTest, ConditionSeesEarlierEntriesInBatch) {
   }
   ExpectEqualToModel();
   // Repeat with records that must be read from the store.
-  EXPECT_EQ(
-      *Write(UpsertPoints{Points(1, 4, Version(0)).points, UpdateMode::kUpsert, OlderThan(5)}), 3u);
+  EXPECT_EQ(*Write(UpsertPoints{MakeUpsert(1, 4, VersionPayload(0)).points, UpdateMode::kUpsert,
+                                OlderThan(5)}),
+            3u);
   ExpectEqualToModel();
   // A malformed condition that escaped validation must not stop the replica.
-  const UpsertPoints malformed{Points(1, 4, "").points, UpdateMode::kUpsert, WithField("a..b")};
+  const UpsertPoints malformed{MakeUpsert(1, 4, "").points, UpdateMode::kUpsert, WithField("a..b")};
   EXPECT_EQ(ReasonOf(Apply(malformed, kNoLimit)), Reason::kInvalidArgument);
   ExpectEqualToModel();
 }
 
 TEST_F(WriteStageTest, InsertOnlyAndUpdateOnlyModes) {
-  ASSERT_TRUE(Write(Points(1, 2, Version(1))).ok());
-  EXPECT_EQ(*Write(UpsertPoints{Points(2, 2, Version(2)).points, UpdateMode::kInsertOnly}), 1u);
-  EXPECT_EQ(*Write(UpsertPoints{Points(3, 2, Version(3)).points, UpdateMode::kUpdateOnly}), 1u);
-  EXPECT_EQ(*Write(UpsertPoints{Points(1, 9, "").points, UpdateMode::kUpdateOnly, OlderThan(2)}),
-            2u);
+  ASSERT_TRUE(Write(MakeUpsert(1, 2, VersionPayload(1))).ok());
+  EXPECT_EQ(
+      *Write(UpsertPoints{MakeUpsert(2, 2, VersionPayload(2)).points, UpdateMode::kInsertOnly}),
+      1u);
+  EXPECT_EQ(
+      *Write(UpsertPoints{MakeUpsert(3, 2, VersionPayload(3)).points, UpdateMode::kUpdateOnly}),
+      1u);
+  EXPECT_EQ(
+      *Write(UpsertPoints{MakeUpsert(1, 9, "").points, UpdateMode::kUpdateOnly, OlderThan(2)}), 2u);
   ExpectEqualToModel();
   EXPECT_EQ(model_.points().size(), 3u);
 }
@@ -208,8 +213,9 @@ TEST_F(WriteStageTest, VectorUpdateKeepsOtherVectors) {
   const auto small = [](float x) { return NamedVector{"small", {x, 1, 0}}; };
   const std::vector<PointId> ids = Ids(3);
   const auto outcomes = WriteInOneBatch({
-      UpsertPoints{
-          {{ids[0], {big(1)}, Version(1)}, {ids[1], {}, Version(2)}, {ids[2], {big(3)}, ""}}},
+      UpsertPoints{{{ids[0], {big(1)}, VersionPayload(1)},
+                    {ids[1], {}, VersionPayload(2)},
+                    {ids[2], {big(3)}, ""}}},
       // If a vector is given twice, the last value wins.
       UpdateVectors{{{ids[0], {small(2)}, ""}, {ids[1], {big(4)}, ""}, {ids[0], {small(3)}, ""}}},
       DeleteVectors{{ids[0], ids[2]}, {""}},
@@ -236,15 +242,16 @@ TEST_F(WriteStageTest, VectorUpdateKeepsOtherVectors) {
 
 TEST_F(WriteStageTest, VectorUpdateLimitsRewrittenPayloadBytes) {
   StoreLarge(80);
-  const UpdateVectors update_few{Points(1, 20, "").points};
-  const UpdateVectors update_all{Points(1, 80, "").points};
+  const UpdateVectors update_few{MakeUpsert(1, 20, "").points};
+  const UpdateVectors update_all{MakeUpsert(1, 80, "").points};
   const DeleteVectors delete_all{Ids(80), {""}};
   EXPECT_EQ(ReasonOf(Apply(update_all, 64 << 20)), Reason::kLimitExceeded);
   EXPECT_EQ(ReasonOf(Apply(delete_all, 64 << 20)), Reason::kLimitExceeded);
   EXPECT_EQ(ReasonOf(Apply(update_few, 16 << 20)), Reason::kLimitExceeded);
   EXPECT_EQ(Apply(update_few, 32 << 20), OkStatus());
 
-  // Entries before format 10 have a fixed limit of 64 MiB, whichever limit they store.
+  // Entries before format 10 have a fixed limit of 64 MiB, regardless of the limit stored in the
+  // entry.
   const auto apply_old = [&](const WriteOp& op, uint64_t change_bytes_max) -> Status {
     internal::ShardCommand old;
     EXPECT_TRUE(old.ParseFromString(EncodeCommand(op, {1 << 20, change_bytes_max})));
@@ -259,7 +266,7 @@ TEST_F(WriteStageTest, VectorUpdateLimitsRewrittenPayloadBytes) {
 }
 
 TEST_F(WriteStageTest, DeletesNestedPayloadKeys) {
-  ASSERT_TRUE(Write(Points(1, 2, R"({"a":[{"b":1,"c":2},{"b":3}],"d":{"e":4},"f":5})")).ok());
+  ASSERT_TRUE(Write(MakeUpsert(1, 2, R"({"a":[{"b":1,"c":2},{"b":3}],"d":{"e":4},"f":5})")).ok());
   ASSERT_TRUE(Write(DeletePayloadKeys{
                         Ids(2), {"f"}, {*PayloadPath::Parse("a[].b"), *PayloadPath::Parse("d.e")}})
                   .ok());
@@ -268,12 +275,12 @@ TEST_F(WriteStageTest, DeletesNestedPayloadKeys) {
 }
 
 TEST_F(WriteStageTest, DiskFullBetweenBatchesLosesNoResults) {
-  ASSERT_TRUE(Write(Points(1, 50, "")).ok());
+  ASSERT_TRUE(Write(MakeUpsert(1, 50, "")).ok());
   MakeDurable();
   const uint64_t first = last().value() + 1;
   for (uint64_t i = 0; i < 6; ++i) {
     // Each entry is large enough to fill a batch.
-    const OverwritePayload op{Ids(40 + i), Text('a', 1'000'000 + i)};
+    const OverwritePayload op{Ids(40 + i), PayloadWithString('a', 1'000'000 + i)};
     log_.push_back({{}, EncodeCommand(op)});
     EXPECT_EQ(*model_.Apply(last(), op), 40 + i);
   }
@@ -308,10 +315,11 @@ TEST_F(WriteStageTest, DeleteDoesNotKeepPayloadsInMemory) {
 
 // A legacy entry has no size limit. Only the batch may hold a copy of its payloads.
 TEST_F(WriteStageTest, LargePayloadChangeKeepsOneCopyInMemory) {
-  ASSERT_TRUE(Write(Points(1, 128, "")).ok());
+  ASSERT_TRUE(Write(MakeUpsert(1, 128, "")).ok());
   MakeDurable();
   // The batch is briefly duplicated when it grows and when it is written.
-  EXPECT_LT(PeakBytes(OverwritePayload{Ids(128), Text('a', 1'000'000)}, kNoLimit), 310u << 20);
+  EXPECT_LT(PeakBytes(OverwritePayload{Ids(128), PayloadWithString('a', 1'000'000)}, kNoLimit),
+            310u << 20);
 }
 
 #endif

@@ -224,7 +224,7 @@ StatusOr<std::unique_ptr<Database>> Database::Open(const DatabaseOptions& option
   if (ReasonOf(status) != Reason::kCorruption) return status;
   std::string message(status.message());
   // When a table is missing, RocksDB last tries LevelDB's ".ldb" extension and reports that name.
-  // Restore the real one.
+  // Replace it with the real extension, ".sst".
   for (size_t at; (at = message.find(".ldb")) != std::string::npos;) message.replace(at, 4, ".sst");
   return Corruption(message + DescribeUnreadableTables(options.dir, shared.env_));
 }
@@ -240,7 +240,7 @@ Database::~Database() {
   if (!closed.ok()) VECTRON_LOG_WARN("database {}: {}", options_.dir, closed.ToString());
 }
 
-rocksdb::ColumnFamilyDescriptor Database::Describe(Family family) const {
+rocksdb::ColumnFamilyDescriptor Database::FamilyDescriptor(Family family) const {
   const FamilyOptions& family_options = options_.families[family];
   return {family == 0 ? rocksdb::kDefaultColumnFamilyName : family_options.name,
           ToRocksOptions(family_options, resources_->block_cache_)};
@@ -264,7 +264,7 @@ std::vector<Family> Database::FamiliesToOpen(const rocksdb::DBOptions& rocks) co
 rocksdb::Status Database::OpenFamilies(const rocksdb::DBOptions& rocks) {
   const std::vector<Family> families = FamiliesToOpen(rocks);
   std::vector<rocksdb::ColumnFamilyDescriptor> descriptors;
-  for (const Family family : families) descriptors.push_back(Describe(family));
+  for (const Family family : families) descriptors.push_back(FamilyDescriptor(family));
   std::vector<rocksdb::ColumnFamilyHandle*> handles;
   rocksdb::DB* db = nullptr;
   const rocksdb::Status opened = rocksdb::DB::Open(rocks, options_.dir, descriptors, &handles, &db);
@@ -289,7 +289,7 @@ Status Database::CreateMissingFamilies() {
   for (Family family = 0; family < handles_.size(); ++family) {
     if (HandleIfExists(family) != nullptr) continue;
     missing.push_back(family);
-    descriptors.push_back(Describe(family));
+    descriptors.push_back(FamilyDescriptor(family));
   }
   std::vector<rocksdb::ColumnFamilyHandle*> new_handles;
   const rocksdb::Status status = db_->CreateColumnFamilies(descriptors, &new_handles);
@@ -322,11 +322,11 @@ Status Database::FromRocks(const rocksdb::Status& status) const {
 }
 
 Status Database::Write(WriteBatch& batch, Sync sync) {
-  const bool logged = options_.durability == Durability::kWriteAheadLog;
-  VECTRON_CHECK(logged || sync == Sync::kNo);
+  const bool uses_wal = options_.durability == Durability::kWriteAheadLog;
+  VECTRON_CHECK(uses_wal || sync == Sync::kNo);
   rocksdb::WriteOptions options;
   options.sync = sync == Sync::kYes;
-  options.disableWAL = !logged;
+  options.disableWAL = !uses_wal;
   return FromRocks(db_->Write(options, batch.batch_.get()));
 }
 
@@ -606,15 +606,17 @@ DatabaseStats Database::ComputeStats() const {
   using Properties = rocksdb::DB::Properties;
   DatabaseStats stats;
   for (rocksdb::ColumnFamilyHandle* handle : Handles()) {
-    const auto sum = [&](const std::string& name) { return IntProperty(db_.get(), handle, name); };
-    const uint64_t blobs = sum(Properties::kTotalBlobFileSize);
+    const auto property = [&](const std::string& name) {
+      return IntProperty(db_.get(), handle, name);
+    };
+    const uint64_t blobs = property(Properties::kTotalBlobFileSize);
     stats.blob_bytes += blobs;
-    stats.disk_bytes += sum(Properties::kTotalSstFilesSize) + blobs;
-    stats.blob_garbage_bytes += sum(Properties::kLiveBlobFileGarbageSize);
-    stats.memtable_bytes += sum(Properties::kSizeAllMemTables);
-    stats.table_reader_bytes += sum(Properties::kEstimateTableReadersMem);
-    stats.pending_compaction_bytes += sum(Properties::kEstimatePendingCompactionBytes);
-    stats.key_count_estimate += sum(Properties::kEstimateNumKeys);
+    stats.disk_bytes += property(Properties::kTotalSstFilesSize) + blobs;
+    stats.blob_garbage_bytes += property(Properties::kLiveBlobFileGarbageSize);
+    stats.memtable_bytes += property(Properties::kSizeAllMemTables);
+    stats.table_reader_bytes += property(Properties::kEstimateTableReadersMem);
+    stats.pending_compaction_bytes += property(Properties::kEstimatePendingCompactionBytes);
+    stats.key_count_estimate += property(Properties::kEstimateNumKeys);
   }
   return stats;
 }

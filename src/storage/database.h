@@ -138,7 +138,7 @@ class Iterator {
   void Next();
   void Prev();
   bool Valid() const;
-  // These require Valid(). The views are valid until the iterator moves.
+  // key() and value() require Valid(). The views are valid until the iterator moves.
   std::string_view key() const;
   std::string_view value() const;
   Status status() const;
@@ -218,7 +218,7 @@ struct DatabaseStats {
 };
 
 // A key-value store in one directory. Thread-safe. Any call can fail with DISK_FULL, CORRUPTION
-// (which includes the directory), SHUTTING_DOWN or INTERNAL.
+// (whose message names the directory), SHUTTING_DOWN or INTERNAL.
 //
 // After a failed flush or log write, the database rejects writes but still serves reads. Once disk
 // space is available, it resumes automatically within seconds, or immediately on Resume().
@@ -285,6 +285,7 @@ class Database {
   Status Purge(Family family, std::atomic<bool>* cancelled);
   // Returns the latest sequence number, which increases with every write.
   uint64_t LatestSequence() const;
+  // Returns true if an unreleased Snapshot has a sequence number below `sequence`.
   bool HasSnapshotBefore(uint64_t sequence) const;
   // Paths of table and blob files that exist but are not in ListFiles(): obsolete ones that a
   // reader still uses, and new ones that are being written.
@@ -312,7 +313,7 @@ class Database {
   class Listener;
 
   Database(DatabaseOptions options, std::shared_ptr<SharedResources> resources);
-  rocksdb::ColumnFamilyDescriptor Describe(Family family) const;
+  rocksdb::ColumnFamilyDescriptor FamilyDescriptor(Family family) const;
   // Returns the families of the existing database, or the initial families of a new one.
   std::vector<Family> FamiliesToOpen(const rocksdb::DBOptions& rocks) const;
   rocksdb::Status OpenFamilies(const rocksdb::DBOptions& rocks);
@@ -343,6 +344,7 @@ class Database {
   std::vector<std::atomic<rocksdb::ColumnFamilyHandle*>> handles_;
 
   mutable Mutex stats_mutex_;
+  // The file change count and the sequence number at which `stats_` was computed.
   mutable std::pair<uint64_t, uint64_t> stats_as_of_ ABSL_GUARDED_BY(stats_mutex_);
   mutable std::optional<DatabaseStats> stats_ ABSL_GUARDED_BY(stats_mutex_);
 };

@@ -31,11 +31,11 @@ rocksdb::DBOptions ToRocksOptions(const DatabaseOptions& options) {
   rocks.max_total_wal_size = options.wal_bytes_max;
   // The default preallocates 4 MiB per database, but a shard needs only a few kilobytes.
   rocks.manifest_preallocation_size = 64 << 10;
-  // Use 4 table cache shards instead of 64, which take 24 KB even when empty. The readers of the
-  // first files opened bypass this cache.
+  // Use 4 table cache shards instead of 64, which take 24 KB even when empty. RocksDB pins the
+  // table readers of the first files that it opens, so their lookups bypass this cache.
   rocks.table_cache_numshardbits = 2;
   rocks.atomic_flush = options.durability == Durability::kFlush;
-  // The owner decides what to flush before closing. See ~Database.
+  // The caller decides whether to flush before closing. See ~Database.
   rocks.avoid_flush_during_shutdown = options.durability == Durability::kFlush;
   // Sync large sequential writes incrementally, so that they do not delay the fsync of a log.
   rocks.bytes_per_sync = 1 << 20;

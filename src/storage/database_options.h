@@ -9,7 +9,7 @@
 
 namespace vectron::storage {
 
-// The input size of one table compaction, and so the disk space that it needs temporarily.
+// Maximum input size of one SST compaction, which is also the temporary disk space that it needs.
 // RocksDB's default of 800 MiB would exceed the disk reserve.
 inline constexpr uint64_t kCompactionBytesMax = 128 << 20;
 

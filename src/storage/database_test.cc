@@ -354,7 +354,8 @@ TEST_F(DatabaseTest, FlushesRequestedAfterAFailureDoNotBlockRecovery) {
   auto db = Open(Durability::kFlush);
   ASSERT_TRUE(Put(*db, kRecords, "before", "1").ok());
   disk_.SetFull(true);
-  // RocksDB pauses for a second after a failed flush, so this allows a second one to fail.
+  // RocksDB pauses for a second after a failed flush, so loop long enough for a second flush to
+  // fail.
   for (int i = 0; i < 15; ++i) {
     ASSERT_EQ(ReasonOf(db->Flush()), Reason::kDiskFull);
     Wait(100ms);
@@ -427,7 +428,7 @@ class PurgeTest : public DatabaseTest {
   }
 
   // Returns the number of the current files that a purge replaces.
-  int CountReplacedByPurge(bool is_blob) {
+  int CountFilesReplacedByPurge(bool is_blob) {
     std::set<uint64_t> numbers;
     const std::vector<StoredFile> before = db_->ListFiles().value();
     for (const StoredFile& file : before) {
@@ -443,18 +444,18 @@ class PurgeTest : public DatabaseTest {
 };
 
 TEST_F(PurgeTest, SkipsFilesWithoutGarbage) {
-  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/false), 0);
+  EXPECT_EQ(CountFilesReplacedByPurge(/*is_blob=*/false), 0);
   DeleteOneFrom(1);
-  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/true), 2);
+  EXPECT_EQ(CountFilesReplacedByPurge(/*is_blob=*/true), 2);
   EXPECT_EQ(db_->Stats().blob_garbage_bytes, 0u);
 }
 
-TEST_F(PurgeTest, RemovesValuesThatASnapshotOnceProtected) {
+TEST_F(PurgeTest, RemovesDeletedValuesAfterSnapshotIsReleased) {
   auto snapshot = db_->NewSnapshot();
   DeleteOneFrom(0);
-  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/true), 0);
+  EXPECT_EQ(CountFilesReplacedByPurge(/*is_blob=*/true), 0);
   snapshot.reset();
-  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/true), 1);
+  EXPECT_EQ(CountFilesReplacedByPurge(/*is_blob=*/true), 1);
 }
 
 TEST_F(PurgeTest, NeedsSpaceForOneBlobFileOnly) {
@@ -468,7 +469,7 @@ TEST_F(PurgeTest, NeedsSpaceForOneBlobFileOnly) {
     ++*check_count;
     return uint64_t{250'000};
   });
-  EXPECT_EQ(CountReplacedByPurge(/*is_blob=*/true), kFileCount);
+  EXPECT_EQ(CountFilesReplacedByPurge(/*is_blob=*/true), kFileCount);
   EXPECT_GE(check_count->load(), kFileCount);
   EXPECT_EQ(db_->Stats().blob_garbage_bytes, 0u);
   EXPECT_EQ(Read(*db_, kVectors, KeyOf(3, 0)), "<none>");

@@ -23,7 +23,7 @@ class File {
   File& operator=(File&&) = delete;
   ~File();
 
-  // Reads at most `buffer.size()` bytes and returns their count, which is 0 at the end.
+  // Reads at most `buffer.size()` bytes and returns the number of bytes read, or 0 at end of file.
   StatusOr<size_t> ReadAt(uint64_t offset, std::span<char> buffer) const;
   Status WriteAt(uint64_t offset, std::string_view bytes) const;
   Status Sync() const;
@@ -31,7 +31,7 @@ class File {
  private:
   File(std::string path, int fd) : path_(std::move(path)), fd_(fd) {}
   static StatusOr<File> Open(const std::string& path, int flags);
-  // Describes errno.
+  // Converts errno to a Status whose message names `action` and the path.
   Status LastError(std::string_view action) const;
 
   std::string path_;

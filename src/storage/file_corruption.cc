@@ -49,7 +49,7 @@ uint32_t MaskedCrc(std::string_view bytes) {
   return ((crc >> 15) | (crc << 17)) + 0xa282ead8u;
 }
 
-std::string DescribeTable(const StoredFile& file, rocksdb::Env* env) {
+std::string DescribeTableCorruption(const StoredFile& file, rocksdb::Env* env) {
   rocksdb::Options options;
   options.env = env;
   rocksdb::SstFileReader reader(options);
@@ -58,7 +58,7 @@ std::string DescribeTable(const StoredFile& file, rocksdb::Env* env) {
   return status.ok() ? "outside of its blocks" : status.ToString();
 }
 
-std::string DescribeBlobFile(const StoredFile& file, rocksdb::Env* env) {
+std::string DescribeBlobCorruption(const StoredFile& file, rocksdb::Env* env) {
   std::unique_ptr<rocksdb::RandomAccessFile> stream;
   rocksdb::Status status = env->NewRandomAccessFile(file.path, &stream, rocksdb::EnvOptions());
   if (!status.ok()) return status.ToString();
@@ -99,7 +99,7 @@ std::string DescribeBlobFile(const StoredFile& file, rocksdb::Env* env) {
 }  // namespace
 
 std::string DescribeCorruption(const StoredFile& file, rocksdb::Env* env) {
-  return file.is_blob ? DescribeBlobFile(file, env) : DescribeTable(file, env);
+  return file.is_blob ? DescribeBlobCorruption(file, env) : DescribeTableCorruption(file, env);
 }
 
 std::string DescribeUnreadableTables(const std::string& dir, rocksdb::Env* env) {
@@ -108,14 +108,14 @@ std::string DescribeUnreadableTables(const std::string& dir, rocksdb::Env* env) 
   std::sort(names.begin(), names.end());
   rocksdb::Options options;
   options.env = env;
-  std::string bad;
+  std::string errors;
   for (const std::string& name : names) {
     if (!name.ends_with(".sst")) continue;
     const std::string path = dir + "/" + name;
     const rocksdb::Status opened = rocksdb::SstFileReader(options).Open(path);
-    if (!opened.ok()) bad += fmt::format("; {} cannot be read: {}", path, opened.ToString());
+    if (!opened.ok()) errors += fmt::format("; {} cannot be read: {}", path, opened.ToString());
   }
-  return bad;
+  return errors;
 }
 
 }  // namespace vectron::storage

@@ -80,9 +80,10 @@ StatusOr<std::unique_ptr<rocksdb::RandomAccessFile>> FileScrub::OpenFile() const
   }
   if (opened.ok()) return file;
   if (!IsMissing(opened)) return database_.FromRocks(opened);
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<StoredFile> now, database_.ListFiles());
-  const bool is_in_use = std::any_of(
-      now.begin(), now.end(), [&](const StoredFile& f) { return f.number == stored.number; });
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<StoredFile> live_files, database_.ListFiles());
+  const bool is_in_use =
+      std::any_of(live_files.begin(), live_files.end(),
+                  [&](const StoredFile& f) { return f.number == stored.number; });
   if (!is_in_use) return std::unique_ptr<rocksdb::RandomAccessFile>();
   return Corruption(fmt::format("database {}: {} is missing", database_.dir(), stored.path));
 }

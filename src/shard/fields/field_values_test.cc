@@ -165,8 +165,8 @@ TEST_F(FieldValuesTest, OrderedScrollMatchesPayloadsUnderWrites) {
     OrderedIds expected = ExpectedOrder(filter, order);
     const uint32_t limit = 1 + static_cast<uint32_t>(random_.Below(100));
     expected.resize(std::min<size_t>(expected.size(), limit));
-    const auto page =
-        shard_->Scroll({.limit = limit, .filter = JsonFilter(filter), .order_by = order}, kAll);
+    const auto page = shard_->Scroll(
+        {.limit = limit, .filter = JsonFilter(filter), .order_by = order}, kSelectAll);
     ASSERT_TRUE(page.ok()) << page.status();
     EXPECT_FALSE(page->next.has_value());
     OrderedIds found;

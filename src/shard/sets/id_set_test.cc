@@ -72,7 +72,7 @@ TEST_F(IdSetTest, FilterReflectsSetAndPointChanges) {
   SearchQuery query{.vector = std::vector<float>(8, 1), .k = 100};
   query.params.set_exact(true);
   query.filter = InSet("must_not", "team");
-  const auto hits = shard_->Search(query, kAll);
+  const auto hits = shard_->Search(query, kSelectAll);
   ASSERT_TRUE(hits.ok()) << hits.status();
   for (const ScoredRecord& hit : *hits) {
     EXPECT_EQ(hit.record.id, PointId(1));

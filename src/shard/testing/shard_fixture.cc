@@ -315,7 +315,7 @@ std::vector<Record> ShardFixture::ScrollAll(const Shard& shard) const {
   ScrollQuery query;
   query.limit = 7;
   while (true) {
-    StatusOr<ScrollPage> page = shard.Scroll(query, kAll);
+    StatusOr<ScrollPage> page = shard.Scroll(query, kSelectAll);
     EXPECT_TRUE(page.ok()) << page.status();
     if (!page.ok()) return records;
     for (Record& record : page->records) records.push_back(std::move(record));

@@ -92,6 +92,6 @@ class ShardFixture : public ::testing::Test {
   std::shared_ptr<Shard> shard_;
 };
 
-inline constexpr Select kAll{.payload = true, .vectors = true, .vector_names = {}};
+inline constexpr Select kSelectAll{.payload = true, .vectors = true, .vector_names = {}};
 
 }  // namespace vectron::shard
