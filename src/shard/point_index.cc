@@ -106,7 +106,7 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
   };
   std::vector<PooledSlot> pooled;
   for (size_t number = 0; number < schema.size(); ++number) {
-    Field& field = loaded->fields_[number];
+    VectorField& field = loaded->fields_[number];
     const VectorConfig& config = schema.vector(number);
     const std::string file = IndexFileName(number, schema);
     const std::string path = has_file(file) ? dir + "/" + file : "";
@@ -124,14 +124,14 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Load(const Schema& schema, Rea
   if (has_file(kIdsFile) || !pooled.empty()) {
     VECTRON_RETURN_IF_ERROR(loaded->LoadPooledIds(dir + "/" + std::string(kIdsFile), pooled));
   }
-  for (const Field& field : loaded->fields_) field.index->FinishLoad();
+  for (const VectorField& field : loaded->fields_) field.index->FinishLoad();
   return loaded;
 }
 
-StatusOr<PointIndex::Field> PointIndex::MakeField(size_t number, const VectorConfig& config,
-                                                  const IndexResources& resources,
-                                                  const std::string& path) const {
-  Field field;
+StatusOr<PointIndex::VectorField> PointIndex::MakeField(size_t number, const VectorConfig& config,
+                                                        const IndexResources& resources,
+                                                        const std::string& path) const {
+  VectorField field;
   if (config.on_disk && !config.is_sparse() && !config.is_multi()) {
     field.stored = std::make_shared<StoredVectors>(resources.database, number, key_pool_);
   }
@@ -166,7 +166,7 @@ StatusOr<std::unique_ptr<PointIndex>> PointIndex::Derive(const Schema& schema,
   const std::shared_ptr<Rebuild> pending = rebuild();
   for (size_t number = 0; number < schema.size(); ++number) {
     const VectorConfig& config = schema.vector(number);
-    Field& field = next->fields_[number];
+    VectorField& field = next->fields_[number];
     if (!schema_.IsKeptIn(schema, number)) {
       VECTRON_ASSIGN_OR_RETURN(field, MakeField(number, config, resources));
     } else if (WithIndexSettings(config, schema_.vector(number)) == config) {
@@ -236,7 +236,7 @@ Status PointIndex::CopyToRebuild(const PointId& id, VectorView vector) {
   return OkStatus();
 }
 
-void PointIndex::MirrorWrite(const Field& field, uint32_t hash, uint64_t label,
+void PointIndex::MirrorWrite(const VectorField& field, uint32_t hash, uint64_t label,
                              const VectorView* vector) {
   const std::shared_ptr<Rebuild> pending = rebuild();
   if (pending == nullptr || &fields_[pending->number] != &field) return;
@@ -261,13 +261,13 @@ bool PointIndex::IsLabelOf(uint64_t label, const PointId& id) const {
   return key_pool_->Key(label) == id.Key();
 }
 
-Slot PointIndex::FindSlot(const Field& field, const PointId& id, uint32_t hash) const {
+Slot PointIndex::FindSlot(const VectorField& field, const PointId& id, uint32_t hash) const {
   return field.ids->Find(hash, [&](Slot slot) { return IsLabelOf(field.index->Label(slot), id); });
 }
 
 // An index that is being rebuilt serves no searches, so it need not retain old vectors.
 void PointIndex::RetainVectors(const PointId& id) {
-  for (const Field& field : fields_) {
+  for (const VectorField& field : fields_) {
     if (field.stored == nullptr) continue;
     const Slot slot = FindSlot(field, id, IdTable::HashOf(id));
     if (slot != kNoSlot) field.stored->Retain(id, field.index->FingerprintOf(slot));
@@ -276,7 +276,7 @@ void PointIndex::RetainVectors(const PointId& id) {
 
 bool PointIndex::Contains(const PointId& id) const {
   const uint32_t hash = IdTable::HashOf(id);
-  for (const Field& field : fields_) {
+  for (const VectorField& field : fields_) {
     if (FindSlot(field, id, hash) != kNoSlot) return true;
   }
   return false;
@@ -284,7 +284,7 @@ bool PointIndex::Contains(const PointId& id) const {
 
 StatusOr<uint64_t> PointIndex::LabelFor(const PointId& id, uint32_t hash) {
   if (!KeyPool::IsPooled(id)) return id.number();
-  for (const Field& field : fields_) {
+  for (const VectorField& field : fields_) {
     const Slot slot = FindSlot(field, id, hash);
     if (slot != kNoSlot) return field.index->Label(slot);
   }
@@ -293,13 +293,13 @@ StatusOr<uint64_t> PointIndex::LabelFor(const PointId& id, uint32_t hash) {
 
 void PointIndex::RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label) {
   if (!KeyPool::IsPooledLabel(label)) return;
-  for (const Field& field : fields_) {
+  for (const VectorField& field : fields_) {
     if (FindSlot(field, id, hash) != kNoSlot) return;
   }
   key_pool_->Retire(label, epochs_->Epoch());
 }
 
-void PointIndex::Erase(Field& field, uint32_t hash, Slot slot) {
+void PointIndex::Erase(VectorField& field, uint32_t hash, Slot slot) {
   MirrorWrite(field, hash, field.index->Label(slot), nullptr);
   field.ids->Erase(hash, slot);
   field.index->Delete(slot);
@@ -308,7 +308,7 @@ void PointIndex::Erase(Field& field, uint32_t hash, Slot slot) {
 
 Status PointIndex::Replace(size_t number, uint32_t hash, Slot old, uint64_t label,
                            VectorView vector, SlotObserver* observer) {
-  Field& field = fields_[number];
+  VectorField& field = fields_[number];
   VECTRON_ASSIGN_OR_RETURN(const Slot slot, field.index->Put(vector, label));
   if (observer != nullptr) observer->OnSlot(number, slot);
   MirrorWrite(field, hash, label, &vector);
@@ -348,7 +348,7 @@ Status PointIndex::Set(const PointId& id, std::span<const NamedVector> vectors,
   const uint32_t hash = IdTable::HashOf(id);
   VECTRON_ASSIGN_OR_RETURN(const uint64_t label, LabelFor(id, hash));
   for (size_t number = 0; number < fields_.size(); ++number) {
-    Field& field = fields_[number];
+    VectorField& field = fields_[number];
     const Slot old = FindSlot(field, id, hash);
     const NamedVector* vector = FindVector(vectors, schema_.vector(number).name);
     if (vector != nullptr) {
@@ -363,7 +363,7 @@ Status PointIndex::Set(const PointId& id, std::span<const NamedVector> vectors,
 void PointIndex::Remove(const PointId& id) {
   const uint32_t hash = IdTable::HashOf(id);
   uint64_t label = 0;
-  for (Field& field : fields_) {
+  for (VectorField& field : fields_) {
     const Slot slot = FindSlot(field, id, hash);
     if (slot == kNoSlot) continue;
     label = field.index->Label(slot);
@@ -375,7 +375,7 @@ void PointIndex::Remove(const PointId& id) {
 bool PointIndex::HoldsExactly(const PointId& id, uint32_t hash,
                               std::span<const NamedVector> vectors) const {
   for (size_t number = 0; number < fields_.size(); ++number) {
-    const Field& field = fields_[number];
+    const VectorField& field = fields_[number];
     const Slot slot = FindSlot(field, id, hash);
     const NamedVector* vector = FindVector(vectors, schema_.vector(number).name);
     if ((vector != nullptr) != (slot != kNoSlot)) return false;
@@ -421,14 +421,14 @@ std::vector<PointId> PointIndex::FragmentedPoints(size_t number) {
 
 void PointIndex::Reclaim() {
   if (key_pool_->HasRetired()) key_pool_->Reclaim(epochs_->TryAdvance());
-  for (const Field& field : fields_) {
+  for (const VectorField& field : fields_) {
     if (field.stored != nullptr) field.stored->Reclaim(*epochs_);
   }
 }
 
 PointIndex::SnapshotPtr PointIndex::TakeSnapshot() {
   SnapshotPtr snapshot(new Snapshot(key_pool_.get(), key_pool_->Freeze()));
-  for (const Field& field : fields_) snapshot->indexes.push_back(field.index->TakeSnapshot());
+  for (const VectorField& field : fields_) snapshot->indexes.push_back(field.index->TakeSnapshot());
   return snapshot;
 }
 
@@ -489,7 +489,7 @@ StatusOr<std::vector<PointIndex::Neighbor>> PointIndex::SearchByExamples(
 CheckpointPolicy::IndexCounts PointIndex::Counts() const {
   CheckpointPolicy::IndexCounts counts;
   counts.change_count = change_count_.load(std::memory_order_relaxed);
-  for (const Field& field : fields_) {
+  for (const VectorField& field : fields_) {
     const index::IndexStats stats = field.index->Stats();
     counts.vector_count += stats.live_count;
     counts.unindexed_vector_count += stats.unindexed_vector_count;
@@ -498,20 +498,20 @@ CheckpointPolicy::IndexCounts PointIndex::Counts() const {
 }
 
 bool PointIndex::HasOversizedCheckpoint() const {
-  return std::any_of(fields_.begin(), fields_.end(), [](const Field& field) {
+  return std::any_of(fields_.begin(), fields_.end(), [](const VectorField& field) {
     return field.index->Stats().has_oversized_checkpoint;
   });
 }
 
 uint64_t PointIndex::MemoryBytes() const {
   uint64_t bytes = 0;
-  for (const Field& field : fields_) bytes += field.index->Stats().memory_bytes;
+  for (const VectorField& field : fields_) bytes += field.index->Stats().memory_bytes;
   return bytes;
 }
 
 bool PointIndex::DoWork(size_t count_max) {
   bool made_progress = false;
-  for (Field& field : fields_) {
+  for (VectorField& field : fields_) {
     made_progress = field.index->DoWork(count_max) || made_progress;
   }
   if (const auto pending = rebuild()) made_progress |= pending->field.index->DoWork(count_max);

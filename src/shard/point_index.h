@@ -166,7 +166,7 @@ class PointIndex {
 
  private:
   // The index of one named vector, and the table that maps point ids to its slots.
-  struct Field {
+  struct VectorField {
     // All three members are shared with the PointIndex that Derive returns.
     std::shared_ptr<NamedIndex> index;
     std::shared_ptr<IdTable> ids = std::make_shared<IdTable>();
@@ -180,17 +180,18 @@ class PointIndex {
   struct Rebuild {
     size_t number = 0;
     VectorConfig config;
-    Field field;
+    VectorField field;
   };
 
   PointIndex(const Schema& schema, ReadEpochs* epochs) : schema_(schema), epochs_(epochs) {}
 
   // Loads the index of vector `number` from `path`, or creates an empty one if `path` is empty.
-  StatusOr<Field> MakeField(size_t number, const VectorConfig& config,
-                            const IndexResources& resources, const std::string& path = "") const;
+  StatusOr<VectorField> MakeField(size_t number, const VectorConfig& config,
+                                  const IndexResources& resources,
+                                  const std::string& path = "") const;
   // Loads the key pool from `path`, and inserts the points with pooled ids into the id tables.
   Status LoadPooledIds(const std::string& path, std::span<const PooledSlot> pooled);
-  index::Slot FindSlot(const Field& field, const PointId& id, uint32_t hash) const;
+  index::Slot FindSlot(const VectorField& field, const PointId& id, uint32_t hash) const;
   bool LabelLess(uint64_t a, uint64_t b) const;
   // Configures `options` to break ties by id and to start after `after`, if that is not null.
   void SetTieBreakAndCursor(const SearchQuery::Hit* after, index::SearchOptions* options) const;
@@ -199,19 +200,20 @@ class PointIndex {
   StatusOr<uint64_t> LabelFor(const PointId& id, uint32_t hash);
   // Retires the label if no index contains the point any more.
   void RetireIfUnused(const PointId& id, uint32_t hash, uint64_t label);
-  void Erase(Field& field, uint32_t hash, index::Slot slot);
+  void Erase(VectorField& field, uint32_t hash, index::Slot slot);
   // `old` is kNoSlot if the point did not have this vector.
   Status Replace(size_t number, uint32_t hash, index::Slot old, uint64_t label, VectorView vector,
                  SlotObserver* observer);
   std::shared_ptr<Rebuild> rebuild() const;
   void SetRebuild(std::shared_ptr<Rebuild> next);
   // Repeats a write to `field` in its second index, if it has one. A null `vector` is a delete.
-  void MirrorWrite(const Field& field, uint32_t hash, uint64_t label, const VectorView* vector);
+  void MirrorWrite(const VectorField& field, uint32_t hash, uint64_t label,
+                   const VectorView* vector);
   bool HoldsExactly(const PointId& id, uint32_t hash, std::span<const NamedVector> vectors) const;
 
   const Schema schema_;
   ReadEpochs* const epochs_;
-  std::vector<Field> fields_;  // Indexed by vector number.
+  std::vector<VectorField> fields_;  // Indexed by vector number.
   std::shared_ptr<KeyPool> key_pool_ = std::make_shared<KeyPool>();
   std::atomic<bool> is_rebuilding_{false};  // Lets writes skip the mutex.
   mutable Mutex rebuild_mutex_;

@@ -21,15 +21,15 @@ class ReadMeter {
   }
   Status Add(const Record& record) {
     bytes_ += ContentBytes(record);
-    ++records_;
+    ++record_count_;
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + ContentBytes(record)));
     return memory_.Add(MemoryBytes(record));
   }
-  // Like Add, but fails if the record exceeds the byte limit.
+  // Like Add, but fails if the records added so far exceed the byte limit.
   Status AddOrFail(const Record& record) {
     VECTRON_RETURN_IF_ERROR(Add(record));
     if (bytes_ <= limits_.bytes_max) return OkStatus();
-    if (records_ == 1 && limits_.allow_one_oversized) return OkStatus();
+    if (record_count_ == 1 && limits_.allow_one_oversized) return OkStatus();
     return MakeError(Reason::kResponseTooLarge,
                      fmt::format("the requested points exceed {} bytes of payload and vectors; "
                                  "request fewer points or omit fields that are not needed",
@@ -40,7 +40,7 @@ class ReadMeter {
   const ReadLimits& limits_;
   MemoryCharge memory_;
   size_t bytes_ = 0;
-  size_t records_ = 0;
+  size_t record_count_ = 0;
 };
 
 }  // namespace vectron::shard

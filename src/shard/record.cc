@@ -71,9 +71,9 @@ uint64_t HashVector(std::string_view name, std::string_view bytes) {
 
 uint64_t HashVectors(std::span<const NamedVector> vectors) {
   uint64_t hash = 0;
-  std::string joined;
+  std::string scratch;
   for (const NamedVector& vector : vectors) {
-    hash += HashVector(vector.name, VectorBytes(vector, &joined));
+    hash += HashVector(vector.name, VectorBytes(vector, &scratch));
   }
   return hash;
 }
@@ -86,24 +86,24 @@ std::string VectorKey(size_t number, std::string_view point_key) {
   return key;
 }
 
-std::string_view VectorBytes(const NamedVector& vector, std::string* joined) {
+std::string_view VectorBytes(const NamedVector& vector, std::string* scratch) {
   const std::string_view values = BytesOf(vector.values);
   if (vector.indices.empty()) return values;
-  joined->assign(BytesOf(vector.indices));
-  joined->append(values);
-  return *joined;
+  scratch->assign(BytesOf(vector.indices));
+  scratch->append(values);
+  return *scratch;
 }
 
 StatusOr<NamedVector> DecodeVector(const VectorConfig& config, std::string_view bytes) {
   NamedVector vector{config.name, {}};
   if (config.is_multi()) {
-    const size_t bytes_each = config.dimension * sizeof(float);
-    if (bytes.empty() || bytes.size() % bytes_each != 0) {
+    const size_t bytes_per_vector = config.dimension * sizeof(float);
+    if (bytes.empty() || bytes.size() % bytes_per_vector != 0) {
       return Corruption(
           fmt::format("stored multi-vector has an invalid size of {} bytes", bytes.size()));
     }
     ReadNumbers(bytes, &vector.values);
-    vector.vector_count = static_cast<uint32_t>(bytes.size() / bytes_each);
+    vector.vector_count = static_cast<uint32_t>(bytes.size() / bytes_per_vector);
     return vector;
   }
   if (!config.is_sparse()) {
@@ -114,12 +114,12 @@ StatusOr<NamedVector> DecodeVector(const VectorConfig& config, std::string_view 
     ReadNumbers(bytes, &vector.values);
     return vector;
   }
-  constexpr size_t kBytesEach = sizeof(uint32_t) + sizeof(float);
-  if (bytes.size() % kBytesEach != 0) {
+  constexpr size_t kBytesPerElement = sizeof(uint32_t) + sizeof(float);
+  if (bytes.size() % kBytesPerElement != 0) {
     return Corruption(
         fmt::format("stored sparse vector has an invalid size of {} bytes", bytes.size()));
   }
-  const size_t indices_bytes = bytes.size() / kBytesEach * sizeof(uint32_t);
+  const size_t indices_bytes = bytes.size() / kBytesPerElement * sizeof(uint32_t);
   ReadNumbers(bytes.substr(0, indices_bytes), &vector.indices);
   ReadNumbers(bytes.substr(indices_bytes), &vector.values);
   return vector;

@@ -54,8 +54,8 @@ uint64_t HashVector(std::string_view name, std::string_view bytes);
 std::string VectorKey(size_t number, std::string_view point_key);
 
 // Returns the stored form of a vector: its indices (if sparse) followed by its values. The result
-// points into `vector` or `joined` and is valid until either changes.
-std::string_view VectorBytes(const NamedVector& vector, std::string* joined);
+// points into `vector` or `scratch` and is valid until either changes.
+std::string_view VectorBytes(const NamedVector& vector, std::string* scratch);
 // Returns CORRUPTION if the size of `bytes` does not match `config`.
 StatusOr<NamedVector> DecodeVector(const VectorConfig& config, std::string_view bytes);
 

@@ -7,9 +7,9 @@
 
 namespace vectron::shard {
 
-// Keeps writes from taking memory that a shard's index has freed but would need again after a crash
-// (ADR 53). A restart loads the last checkpoint and replays the log, so the index returns to the
-// largest size that it has had since that checkpoint. Thread-safe.
+// Reserves the memory that a shard's index has freed but would need again after a crash, so that
+// writes cannot use it (ADR 53). A restart loads the last checkpoint and replays the log, so the
+// index returns to the largest size that it has had since that checkpoint. Thread-safe.
 class RestartReservation {
  public:
   // `memory` must outlive this object. Null means unlimited.
@@ -20,7 +20,8 @@ class RestartReservation {
 
   // Records the current size of the index.
   void SetIndexBytes(uint64_t index_bytes);
-  // Call when a checkpoint takes its snapshot of the index, and when that checkpoint is durable.
+  // Call BeginCheckpoint when a checkpoint takes its snapshot of the index, and EndCheckpoint when
+  // that checkpoint is durable.
   void BeginCheckpoint(uint64_t index_bytes);
   void EndCheckpoint();
 

@@ -15,8 +15,8 @@ namespace vectron::shard {
 
 // The history of one vector number, which is reused after its vector is removed (ADR 67).
 struct VectorSlot {
-  // The log index at which a vector was last added or removed here, or 0. Records that were written
-  // earlier do not have this vector, regardless of their mask.
+  // The log index at which a vector with this number was last added or removed, or 0. Records that
+  // were written earlier do not have this vector, regardless of their mask.
   uint64_t since = 0;
   bool is_vacant = false;  // The number's VectorConfig is a placeholder that holds no vectors.
 
@@ -42,7 +42,8 @@ class Schema {
   }
   // Returns true if a vector was ever added or removed.
   bool has_changed() const { return !slots_.empty(); }
-  // Returns the vector mask of a record with this version, without vectors that were removed since.
+  // Returns `mask`, the vector mask of a record written at log index `version`, without the vectors
+  // that were removed since.
   uint16_t LiveMask(uint16_t mask, uint64_t version) const;
   // Returns the number of the named vector.
   std::optional<size_t> Find(std::string_view name) const;
@@ -50,8 +51,8 @@ class Schema {
   StatusOr<size_t> Require(std::string_view name) const;
 
   // Checks the point's vectors: known names, correct dimensions, ascending sparse indices, and
-  // finite values. The proposer has already validated the point. Checking again keeps a faulty
-  // proposer from stopping all replicas.
+  // finite values. The proposer has already validated the point. Checking again keeps an invalid
+  // entry from halting all replicas.
   Status Check(const Point& point) const;
 
  private:

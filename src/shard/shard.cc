@@ -31,12 +31,13 @@ using consensus::CommittedEntry;
 constexpr size_t kStageBytes = 32 << 20;
 
 constexpr std::chrono::milliseconds kPollPeriod{1};
-// Both waits are bounded because a checkpoint or verification may pin the memory for a long time.
+// Timeouts for ReclaimMemoryBeforeApply and UnloadIndex to wait for memory to be freed. They are
+// needed because a checkpoint or verification may pin the memory for a long time.
 constexpr std::chrono::seconds kReclaimTimeout{1};
 constexpr std::chrono::seconds kUnloadTimeout{10};
 
 // Returns true if a snapshot file may be modified after it is installed.
-bool IsMutable(const std::string& name) {
+bool IsMutableFile(const std::string& name) {
   constexpr std::string_view kImmutableSuffixes[] = {".sst", ".blob", ".hnsw", ".sparse", ".multi"};
   return std::none_of(std::begin(kImmutableSuffixes), std::end(kImmutableSuffixes),
                       [&](std::string_view suffix) { return name.ends_with(suffix); });
@@ -65,7 +66,8 @@ std::vector<PointId> TouchedIds(const WriteOp& write) {
 DescriptionPtr DescriptionNeededBy(const Command& command, LogIndex index,
                                    const Description& current, const StoreState& stored) {
   // An initial replica that was created late took its vectors from a newer map than the others.
-  // While it is empty, the log overrides them, and a later fence entry repeats the change.
+  // While the replica is empty, the description in the log overrides its own. A later fence entry
+  // applies the vector change again.
   const DescriptionPtr& logged = command.header.description;
   const bool is_unmodified =
       stored.fence.version() == 0 && stored.hash.point_count == 0 && current.slots.empty();
@@ -108,7 +110,7 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
   }
   VECTRON_ASSIGN_OR_RETURN(
       auto state,
-      ShardState::Open(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen, first,
+      ShardState::Open(path, is_new ? ShardState::Mode::kCreate : ShardState::Mode::kOpen, initial,
                        options, environment, shard->states_.epochs()));
   if (is_new) VECTRON_RETURN_IF_ERROR(directory.SwitchToNext());
   VECTRON_RETURN_IF_ERROR(directory.RemoveStaleStates());
@@ -157,14 +159,15 @@ Status Shard::CheckRoute(uint64_t range_version) const {
   return CheckRouteIn(states_.Current(), range_version);
 }
 
-// Called during apply, so the result must depend only on the state.
+// Called during apply, so the result must depend only on the replicated state.
 Status Shard::CheckRouteIn(const ShardState& state, uint64_t range_version) const {
-  const uint64_t present = state.is_uninitialized() ? 0 : state.store->description()->version;
-  if (range_version == present) return OkStatus();
+  const uint64_t current_version =
+      state.is_uninitialized() ? 0 : state.store->description()->version;
+  if (range_version == current_version) return OkStatus();
   return MakeError(
-      range_version < present ? Reason::kStaleEpoch : Reason::kUnavailable,
+      range_version < current_version ? Reason::kStaleEpoch : Reason::kUnavailable,
       fmt::format("shard {} has range version {}, but the request was routed with version {}",
-                  options_.shard.value(), present, range_version));
+                  options_.shard.value(), current_version, range_version));
 }
 
 Fence Shard::fence() const {
@@ -226,9 +229,9 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
   VECTRON_CHECK(entries.front().index <= Next(state->applied()));
   // Skip entries applied by an earlier call that yielded or hit a full disk.
   while (!entries.empty() && entries.front().index <= state->applied()) {
-    const auto before = unreported_results_.find(entries.front().index);
-    results.push_back(before == unreported_results_.end() ? ApplyResult(std::string())
-                                                          : before->second);
+    const auto saved = unreported_results_.find(entries.front().index);
+    results.push_back(saved == unreported_results_.end() ? ApplyResult(std::string())
+                                                         : saved->second);
     entries = entries.subspan(1);
   }
 
@@ -236,14 +239,14 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
     return entry.index > state->store_state.applied();
   };
   const auto first_new = std::find_if(entries.begin(), entries.end(), is_new);
-  const auto old_count = static_cast<size_t>(first_new - entries.begin());
-  if (old_count > 0) {
-    VECTRON_RETURN_IF_ERROR(Replay(*state, entries.first(old_count)));
-    results.insert(results.end(), old_count, ApplyResult(std::string()));
+  const auto replay_count = static_cast<size_t>(first_new - entries.begin());
+  if (replay_count > 0) {
+    VECTRON_RETURN_IF_ERROR(Replay(*state, entries.first(replay_count)));
+    results.insert(results.end(), replay_count, ApplyResult(std::string()));
     if (state->serveable()) LogReady(*state);
   }
   apply_work_ = 0;
-  for (entries = entries.subspan(old_count); !entries.empty();) {
+  for (entries = entries.subspan(replay_count); !entries.empty();) {
     StatusOr<std::vector<ApplyResult>> batch_results =
         apply_work_ < options_.apply_yield_work
             ? ApplyNext(&state, entries)
@@ -330,12 +333,12 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyNext(std::shared_ptr<ShardState>*
 
 Status Shard::InitializeFromLog(const ShardState& uninitialized, const CommittedEntry& entry) {
   VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
-  ShardState::InitialState first{command.header.description, uninitialized.applied()};
-  if (first.description == nullptr) {
-    first.description = std::make_shared<const Description>(options_.description);
+  ShardState::InitialState initial{command.header.description, uninitialized.applied()};
+  if (initial.description == nullptr) {
+    initial.description = std::make_shared<const Description>(options_.description);
   }
   return ReplaceState([&](const std::string& next) {
-    return ShardState::Open(next, ShardState::Mode::kCreate, first, options_, environment_,
+    return ShardState::Open(next, ShardState::Mode::kCreate, initial, options_, environment_,
                             states_.epochs());
   });
 }
@@ -394,8 +397,8 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
       results.emplace_back(std::string());
       continue;
     }
-    if (std::optional<ApplyResult> before = state.sessions.Find(entry.session)) {
-      results.push_back(*std::move(before));
+    if (std::optional<ApplyResult> cached = state.sessions.Find(entry.session)) {
+      results.push_back(*std::move(cached));
       continue;
     }
     VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
@@ -447,8 +450,9 @@ Status Shard::RetainVectors(ShardState& state, const WriteStage& stage) {
   });
 }
 
-// A leader checks this for the voters that it can reach, but not for a replica that catches up
-// later. Stopping that replica is better than losing the process.
+// Returns MEMORY_FULL if the batch's new sparse terms do not fit in memory. A leader checks this
+// for the voters that it can reach, but not for a replica that catches up later. Stopping that
+// replica is better than the process running out of memory.
 Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage) const {
   const MemoryLimit* const memory = environment_.memory;
   if (memory == nullptr) return OkStatus();
@@ -460,37 +464,37 @@ Status Shard::CheckSparseMemory(const ShardState& state, const WriteStage& stage
       return OkStatus();
     });
   };
-  const auto check_memory = [memory](uint64_t term_count) {
+  const auto fits_in_memory = [memory](uint64_t term_count) {
     // Small writes need no check, because admission control stops them before the limit.
     constexpr uint64_t kSmallDivisor = 64;
     const uint64_t bytes = term_count * kSparseTermBytes;
     return bytes <= memory->limit_bytes() / kSmallDivisor ||
            memory->UsedBytes() + bytes < memory->limit_bytes();
   };
-  uint64_t index_count = 0;
-  VECTRON_RETURN_IF_ERROR(
-      for_each_sparse([&](const NamedVector& vector) { index_count += vector.indices.size(); }));
-  if (check_memory(index_count)) return OkStatus();
+  uint64_t total_term_count = 0;
+  VECTRON_RETURN_IF_ERROR(for_each_sparse(
+      [&](const NamedVector& vector) { total_term_count += vector.indices.size(); }));
+  if (fits_in_memory(total_term_count)) return OkStatus();
 
   std::map<size_t, std::vector<uint32_t>> terms;  // by vector number
   VECTRON_RETURN_IF_ERROR(for_each_sparse([&](const NamedVector& vector) {
     std::vector<uint32_t>& list = terms[*state.store->schema().Find(vector.name)];
     list.insert(list.end(), vector.indices.begin(), vector.indices.end());
   }));
-  uint64_t new_count = 0;
+  uint64_t new_term_count = 0;
   for (auto& [number, list] : terms) {
     std::sort(list.begin(), list.end());
     list.erase(std::unique(list.begin(), list.end()), list.end());
     VECTRON_ASSIGN_OR_RETURN(const auto term_counts, state.index->CountIndices(number, list, {}));
-    new_count += static_cast<uint64_t>(
+    new_term_count += static_cast<uint64_t>(
         std::count(term_counts.counts.begin(), term_counts.counts.end(), uint64_t{0}));
   }
-  if (check_memory(new_count)) return OkStatus();
+  if (fits_in_memory(new_term_count)) return OkStatus();
   return MakeError(Reason::kMemoryFull,
                    fmt::format("shard {} needs {} MiB of memory for the sparse vectors of a "
                                "committed write, but {} MiB are in use and --memory-limit-bytes "
                                "is {} MiB",
-                               options_.shard.value(), new_count * kSparseTermBytes >> 20,
+                               options_.shard.value(), new_term_count * kSparseTermBytes >> 20,
                                memory->UsedBytes() >> 20, memory->limit_bytes() >> 20));
 }
 
@@ -546,7 +550,8 @@ StatusOr<StateHash> Shard::ExportSnapshot(const std::string& dir) {
   const std::shared_ptr<ShardState> state = states_.Shared();
   VECTRON_RETURN_IF_ERROR(state->CheckServeable());
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
-  // Flush without the lock first, so that Apply is blocked only for the remainder.
+  // Flush without the lock first, so that Apply is blocked only while the newest writes are
+  // flushed.
   VECTRON_RETURN_IF_ERROR(state->store->database().Flush());
   PointIndex::SnapshotPtr index_snapshot;
   StateHash saved;
@@ -583,21 +588,22 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
   VECTRON_ASSIGN_OR_RETURN(const auto size_file, ReadWholeFile(dir + kIndexBytesFile));
   uint64_t bytes = 0;
   // Snapshots from earlier versions do not record their index size.
-  const bool reserves = memory != nullptr && absl::SimpleAtoi(size_file.value_or(""), &bytes);
-  if (reserves) {
+  const bool needs_reservation =
+      memory != nullptr && absl::SimpleAtoi(size_file.value_or(""), &bytes);
+  if (needs_reservation) {
     if (!memory->Fits(bytes)) VECTRON_RETURN_IF_ERROR(UnloadIndex());
     VECTRON_RETURN_IF_ERROR(Annotate(memory->Reserve(bytes), context));
   }
   MutexLock lock(states_.apply_mutex());
   const Status status =
       ReplaceState([&](const std::string& next) -> StatusOr<std::shared_ptr<ShardState>> {
-        VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutable));
-        const ShardState::InitialState first{
+        VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutableFile));
+        const ShardState::InitialState initial{
             std::make_shared<const Description>(options_.description), {}};
-        return ShardState::Open(next, ShardState::Mode::kFromSnapshot, first, options_,
+        return ShardState::Open(next, ShardState::Mode::kFromSnapshot, initial, options_,
                                 environment_, states_.epochs());
       });
-  if (reserves) memory->Unreserve(bytes);
+  if (needs_reservation) memory->Unreserve(bytes);
   return Annotate(status, context);
 }
 
@@ -613,7 +619,7 @@ Status Shard::UnloadIndex() {
                                                 {&old->store->database(), environment_.memory}));
     empty->Publish(old->store_state);
     empty->index_applied = old->index_applied.load();
-    // Keeps reads, writes and checkpoints away from the empty index.
+    // Makes reads, writes and checkpoints fail instead of using the empty index.
     empty->serveable_from = Next(old->stored());
     empty->failure =
         MakeError(Reason::kUnavailable, "the index was unloaded to restore a snapshot");

@@ -40,39 +40,39 @@ std::string IdKey(uint64_t generation, const PointId& id) {
   return key;
 }
 
-using Numbers = std::array<uint64_t, 5>;
+using IdSetInfoFields = std::array<uint64_t, 5>;
 
 std::string EncodeInfo(const IdSetInfo& info) {
-  const Numbers numbers = {info.generation, info.revision, info.count, info.low, info.high};
-  std::string value(reinterpret_cast<const char*>(numbers.data()), sizeof(numbers));
+  const IdSetInfoFields fields = {info.generation, info.revision, info.count, info.low, info.high};
+  std::string value(reinterpret_cast<const char*>(fields.data()), sizeof(fields));
   return value += info.renamed_from;
 }
 
 StatusOr<IdSetInfo> DecodeInfo(std::string_view value, const std::string& dir) {
-  Numbers numbers;
-  if (value.size() < sizeof(numbers)) {
+  IdSetInfoFields fields;
+  if (value.size() < sizeof(fields)) {
     return Corruption(fmt::format("database {}: malformed id set", dir));
   }
-  std::memcpy(numbers.data(), value.data(), sizeof(numbers));
-  return IdSetInfo{numbers[0], numbers[1], numbers[2],
-                   numbers[3], numbers[4], std::string(value.substr(sizeof(numbers)))};
+  std::memcpy(fields.data(), value.data(), sizeof(fields));
+  return IdSetInfo{fields[0], fields[1], fields[2],
+                   fields[3], fields[4], std::string(value.substr(sizeof(fields)))};
 }
 
 // Unlike StateHash::Add and StateHash::Remove, these leave the point count unchanged.
-void Add(const PointHash& entry, StateHash* hash) {
+void AddToHash(const PointHash& entry, StateHash* hash) {
   hash->low += entry.low;
   hash->high += entry.high;
 }
-void Remove(const PointHash& entry, StateHash* hash) {
+void RemoveFromHash(const PointHash& entry, StateHash* hash) {
   hash->low -= entry.low;
   hash->high -= entry.high;
 }
 
 // Stages one id set change in a write batch.
-class Stage {
+class IdSetStage {
  public:
-  Stage(const storage::Database& database, LogIndex index, storage::WriteBatch* batch,
-        StateHash* hash)
+  IdSetStage(const storage::Database& database, LogIndex index, storage::WriteBatch* batch,
+             StateHash* hash)
       : database_(database), reader_(&database), index_(index), batch_(*batch), hash_(*hash) {}
 
   // Returns the number of ids changed. On an application error, sets `rejection` and stages
@@ -87,7 +87,7 @@ class Stage {
         return Replace(change, before, rejection);
       case ChangeIdSet::Kind::kAdd:
       case ChangeIdSet::Kind::kRemove:
-        if (before.has_value()) return Alter(change, *before, rejection);
+        if (before.has_value()) return AddOrRemoveIds(change, *before, rejection);
         *rejection = IdSetNotFound(change.name);
         return 0;
       case ChangeIdSet::Kind::kRename:
@@ -112,23 +112,23 @@ class Stage {
   void SetInfo(const std::string& name, const std::optional<IdSetInfo>& before,
                const std::optional<IdSetInfo>& after) {
     const std::string key = NameKey(name);
-    if (before.has_value()) Remove(HashPoint(key, EncodeInfo(*before)), &hash_);
+    if (before.has_value()) RemoveFromHash(HashPoint(key, EncodeInfo(*before)), &hash_);
     if (!after.has_value()) return batch_.Delete(kFamily, key);
     const std::string value = EncodeInfo(*after);
-    Add(HashPoint(key, value), &hash_);
+    AddToHash(HashPoint(key, value), &hash_);
     batch_.Put(kFamily, key, value);
   }
 
   // Deletes all ids of the set's generation.
   void Drop(const IdSetInfo& set) {
     batch_.DeleteRange(kFamily, GenerationKey(set.generation), GenerationKey(set.generation + 1));
-    Remove({set.low, set.high}, &hash_);
+    RemoveFromHash({set.low, set.high}, &hash_);
   }
 
   void PutId(const std::string& key, IdSetInfo* set) {
     const PointHash entry = HashPoint(key, "");
     batch_.Put(kFamily, key, std::string_view());
-    Add(entry, &hash_);
+    AddToHash(entry, &hash_);
     set->low += entry.low;
     set->high += entry.high;
     ++set->count;
@@ -136,7 +136,7 @@ class Stage {
   void DeleteId(const std::string& key, IdSetInfo* set) {
     const PointHash entry = HashPoint(key, "");
     batch_.Delete(kFamily, key);
-    Remove(entry, &hash_);
+    RemoveFromHash(entry, &hash_);
     set->low -= entry.low;
     set->high -= entry.high;
     --set->count;
@@ -153,7 +153,8 @@ class Stage {
     return after.count;
   }
 
-  StatusOr<uint64_t> Alter(const ChangeIdSet& change, const IdSetInfo& before, Status* rejection) {
+  StatusOr<uint64_t> AddOrRemoveIds(const ChangeIdSet& change, const IdSetInfo& before,
+                                    Status* rejection) {
     const bool is_add = change.kind == ChangeIdSet::Kind::kAdd;
     std::vector<std::string> keys;  // Keys of the ids that change.
     for (size_t first = 0; first < change.ids.size(); first += kIdsPerRead) {
@@ -182,7 +183,8 @@ class Stage {
                             Status* rejection) {
     VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> source, reader_.Find(change.source));
     if (!source.has_value()) {
-      // This shard may have applied the rename already, if it is retried for another shard.
+      // The rename may be a retry after another shard failed, so this shard may have applied it
+      // already.
       const bool is_done = before.has_value() && before->renamed_from == change.source;
       if (!is_done) *rejection = IdSetNotFound(change.source);
       return 0;
@@ -264,7 +266,7 @@ Status IdSetReader::AddHash(const std::function<Status()>& check_cancelled, Stat
   size_t count = 0;
   for (it->SeekToFirst(); it->Valid(); it->Next()) {
     if (++count % kIdsPerRead == 0) VECTRON_RETURN_IF_ERROR(check_cancelled());
-    Add(HashPoint(it->key(), it->value()), hash);
+    AddToHash(HashPoint(it->key(), it->value()), hash);
   }
   return it->status();
 }
@@ -274,7 +276,7 @@ Status StageIdSetChange(const storage::Database& database, LogIndex index, Chang
                         consensus::ApplyResult* result) {
   Status rejection;
   VECTRON_ASSIGN_OR_RETURN(const uint64_t changed_count,
-                           Stage(database, index, batch, hash).Run(change, &rejection));
+                           IdSetStage(database, index, batch, hash).Run(change, &rejection));
   *result = rejection.ok() ? consensus::ApplyResult(EncodeWriteResult(changed_count)) : rejection;
   return OkStatus();
 }

@@ -22,7 +22,8 @@
 
 namespace vectron::shard {
 
-// Maximum size of a set within one shard. It is part of the log semantics and must never decrease.
+// Maximum size of a set within one shard. It must never decrease, because replicas would then apply
+// existing log entries differently.
 inline constexpr uint64_t kIdSetIdsMax = 1 << 24;
 
 struct IdSetInfo {

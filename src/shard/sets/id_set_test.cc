@@ -17,7 +17,7 @@ FilterRef InSet(std::string_view clause, std::string_view name) {
   return JsonFilter(fmt::format(R"({{"{}":[{{"has_id_set":"{}"}}]}})", clause, name));
 }
 
-std::vector<PointId> Numbers(uint64_t first, uint64_t last) {
+std::vector<PointId> IdRange(uint64_t first, uint64_t last) {
   std::vector<PointId> ids;
   for (uint64_t id = first; id <= last; ++id) ids.emplace_back(id);
   return ids;
@@ -33,7 +33,7 @@ class IdSetTest : public ShardFixture {
   }
   void PutPoints(uint64_t first, uint64_t last) {
     std::vector<Point> points;
-    for (const PointId& id : Numbers(first, last)) points.push_back(MakePoint(id, &random_));
+    for (const PointId& id : IdRange(first, last)) points.push_back(MakePoint(id, &random_));
     ASSERT_TRUE(Upsert(std::move(points)).ok());
   }
 
@@ -56,11 +56,11 @@ class IdSetTest : public ShardFixture {
 
 TEST_F(IdSetTest, FilterReflectsSetAndPointChanges) {
   PutPoints(1, 20);
-  EXPECT_EQ(*Change("team", Kind::kReplace, Numbers(11, 40)), 30u);
+  EXPECT_EQ(*Change("team", Kind::kReplace, IdRange(11, 40)), 30u);
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 10u);
   PutPoints(15, 25);  // some overwritten, some new
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 15u);
-  EXPECT_EQ(*Change("team", Kind::kAdd, Numbers(1, 12)), 10u);
+  EXPECT_EQ(*Change("team", Kind::kAdd, IdRange(1, 12)), 10u);
   EXPECT_EQ(*Change("team", Kind::kRemove, {PointId(1), PointId(99), PointId(40)}), 2u);
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 24u);
   EXPECT_EQ(*shard_->Count(InSet("must_not", "team")), 1u);
@@ -96,7 +96,7 @@ TEST_F(IdSetTest, MissingSetIsAnError) {
         {MakePoint(PointId(1), &random_)}, UpdateMode::kUpsert, InSet(clause, "missing")});
     EXPECT_TRUE(IsIdSetNotFound(written.status())) << clause;
   }
-  EXPECT_TRUE(IsIdSetNotFound(Change("missing", Kind::kAdd, Numbers(1, 2)).status()));
+  EXPECT_TRUE(IsIdSetNotFound(Change("missing", Kind::kAdd, IdRange(1, 2)).status()));
   EXPECT_TRUE(IsIdSetNotFound(Change("missing", Kind::kRemove).status()));
   EXPECT_TRUE(IsIdSetNotFound(Change("a", Kind::kRename, {}, "missing").status()));
   EXPECT_EQ(*Change("missing", Kind::kDelete), 0u);
@@ -106,9 +106,9 @@ TEST_F(IdSetTest, MissingSetIsAnError) {
 
 TEST_F(IdSetTest, RenameReplacesSetAtomicallyAndIsIdempotent) {
   PutPoints(1, 9);
-  ASSERT_TRUE(Change("team", Kind::kReplace, Numbers(1, 3)).ok());
-  ASSERT_TRUE(Change("next", Kind::kReplace, Numbers(3, 4)).ok());
-  ASSERT_TRUE(Change("next", Kind::kAdd, Numbers(5, 9)).ok());
+  ASSERT_TRUE(Change("team", Kind::kReplace, IdRange(1, 3)).ok());
+  ASSERT_TRUE(Change("next", Kind::kReplace, IdRange(3, 4)).ok());
+  ASSERT_TRUE(Change("next", Kind::kAdd, IdRange(5, 9)).ok());
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 3u);
   EXPECT_EQ(*Change("team", Kind::kRename, {}, "next"), 7u);
   EXPECT_EQ(*shard_->Count(InSet("must", "team")), 7u);
@@ -125,8 +125,8 @@ TEST_F(IdSetTest, ConditionalWritesSeeSetChangesInLogOrder) {
         {{PointId(id), {}, R"({"new":1})"}}, UpdateMode::kUpsert, InSet("must", "team")};
   };
   const auto outcomes =
-      WriteInOneBatch({ChangeIdSet{"team", Kind::kReplace, Numbers(1, 1)}, replace(1), replace(2),
-                       ChangeIdSet{"team", Kind::kReplace, Numbers(2, 2)}, replace(1), replace(2)});
+      WriteInOneBatch({ChangeIdSet{"team", Kind::kReplace, IdRange(1, 1)}, replace(1), replace(2),
+                       ChangeIdSet{"team", Kind::kReplace, IdRange(2, 2)}, replace(1), replace(2)});
   ASSERT_EQ(outcomes.size(), 6u);
   EXPECT_EQ(*outcomes[1], 1u);
   EXPECT_EQ(*outcomes[2], 0u);
@@ -136,10 +136,10 @@ TEST_F(IdSetTest, ConditionalWritesSeeSetChangesInLogOrder) {
 
 TEST_F(IdSetTest, SetsSurviveCrashesAndAreInSnapshots) {
   PutPoints(1, 30);
-  ASSERT_TRUE(Change("a", Kind::kReplace, Numbers(5, 10)).ok());
+  ASSERT_TRUE(Change("a", Kind::kReplace, IdRange(5, 10)).ok());
   MakeDurable();
   ASSERT_TRUE(Change("b", Kind::kReplace, {PointId("x"), PointId(7)}).ok());
-  ASSERT_TRUE(Change("a", Kind::kRemove, Numbers(5, 6)).ok());
+  ASSERT_TRUE(Change("a", Kind::kRemove, IdRange(5, 6)).ok());
   Kill();
   Start();
   ExpectEqualToModel();

@@ -7,8 +7,8 @@
 namespace vectron::shard {
 namespace {
 
-// Each cached set may take one bit per point version.
-constexpr size_t kSetsMax = 256;
+// Maximum number of cached sets. Each may take one bit per point version.
+constexpr size_t kCachedSetsMax = 256;
 
 }  // namespace
 
@@ -31,7 +31,7 @@ StatusOr<std::shared_ptr<const IdSetVersions::VersionSet>> IdSetVersions::Find(
   cached.last_used = ++use_count_;
   VECTRON_RETURN_IF_ERROR(Fill(reader, payload_indexes, &cached));
   std::shared_ptr<const VersionSet> versions = cached.versions;
-  if (found == cached_.end() && cached_.size() == kSetsMax) EvictLeastRecentlyUsed();
+  if (found == cached_.end() && cached_.size() == kCachedSetsMax) EvictLeastRecentlyUsed();
   cached_[name] = std::move(cached);
   return versions;
 }
@@ -48,23 +48,23 @@ Status IdSetVersions::ApplyChange(const ChangeIdSet& change, LogIndex index,
   const auto found = cached_.find(change.name);
   if (found == cached_.end()) return OkStatus();
   const IdSetReader reader(&database);
-  VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> now, reader.Find(change.name));
+  VECTRON_ASSIGN_OR_RETURN(const std::optional<IdSetInfo> current, reader.Find(change.name));
   CachedSet& cached = found->second;
   // The change was rejected or had no effect.
-  if (!now.has_value() || now->revision != index.value()) return OkStatus();
+  if (!current.has_value() || current->revision != index.value()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(CatchUp(reader, payload_indexes, &cached));
   VersionSet& versions = MutableVersions(&cached);
   for (const PointId& id : change.ids) {
     const uint32_t version = payload_indexes.LatestOf(id);
     if (version == 0) {
-      cached.may_grow |= is_add;
+      cached.has_missing_points |= is_add;
     } else if (is_add) {
       versions.add(version);
     } else {
       versions.remove(version);
     }
   }
-  cached.set = *now;
+  cached.set = *current;
   return OkStatus();
 }
 
@@ -76,7 +76,7 @@ Status IdSetVersions::Fill(const IdSetReader& reader, const PayloadIndexes& payl
       reader.ForEachId(cached->set, std::nullopt, [&](const PointId& id) -> StatusOr<bool> {
         const uint32_t version = payload_indexes.LatestOf(id);
         if (version != 0) versions.push_back(version);
-        cached->may_grow |= version == 0;
+        cached->has_missing_points |= version == 0;
         return true;
       }));
   cached->versions = std::make_shared<VersionSet>(MakeVersionSet(std::move(versions)));
@@ -89,13 +89,13 @@ Status IdSetVersions::CatchUp(const IdSetReader& reader, const PayloadIndexes& p
                               CachedSet* cached) {
   const uint32_t end = payload_indexes.VersionsEnd();
   for (uint32_t version = cached->end; version < end; ++version) {
-    bool is_in = false;
+    bool is_member = false;
     if (const uint32_t before = payload_indexes.VersionBefore(version); before != 0) {
-      is_in = cached->versions->contains(before);
-    } else if (cached->may_grow) {
-      VECTRON_ASSIGN_OR_RETURN(is_in, reader.Has(cached->set, payload_indexes.IdOf(version)));
+      is_member = cached->versions->contains(before);
+    } else if (cached->has_missing_points) {
+      VECTRON_ASSIGN_OR_RETURN(is_member, reader.Has(cached->set, payload_indexes.IdOf(version)));
     }
-    if (is_in) MutableVersions(cached).add(version);
+    if (is_member) MutableVersions(cached).add(version);
   }
   cached->end = end;
   return OkStatus();

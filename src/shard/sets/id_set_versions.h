@@ -37,8 +37,8 @@ class IdSetVersions {
   struct CachedSet {
     IdSetInfo set;     // The revision that is cached.
     uint32_t end = 0;  // Covers all versions below this number.
-    // True if some member had no version and may be inserted later.
-    bool may_grow = false;
+    // True if the set has an id that no point had yet. That point may be inserted later.
+    bool has_missing_points = false;
     std::shared_ptr<VersionSet> versions;
     bool is_shared = false;  // A reader may hold `versions`.
     uint64_t last_used = 0;  // Value of use_count_, for LRU eviction.
