@@ -386,7 +386,7 @@ std::vector<Setting> ProcessSettings() {
        .value_name = "NAME=URL",
        .help = "named location for backups, an absolute path or an s3:// URL; may be repeated; "
                "unless it "
-               "is redefined, the target default is the directory backups in --data-dir",
+               "is redefined, the target named 'default' is backups/ in --data-dir",
        .repeatable = true,
        .parse = ParseBackupTarget,
        .show = ShowBackupTargets},

@@ -189,7 +189,7 @@ StatusOr<std::unique_ptr<Node>> Node::Listen(const ServeConfig& config, const Da
   VECTRON_ASSIGN_OR_RETURN(node->node_tls_,
                            TlsReloader::Open(config.node_tls, &SystemClock(), metrics));
   if (!node->is_stateless_) {
-    VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadIdentity(dir->path()));
+    VECTRON_ASSIGN_OR_RETURN(node->identity_, LoadOrCreateIdentity(dir->path()));
     const Status supported =
         CheckSupports("this node", config.versions(), node->identity_.cluster_version);
     if (!supported.ok()) return Annotate(supported, dir->path());

@@ -6,14 +6,14 @@
 
 namespace vectron::server {
 
-// Determines whether a data directory was moved or copied when it starts with `config`, and updates
-// the address and the cluster id in `identity` (ADR 56). Must run before the node contacts any
-// other node.
+// Determines whether a data directory was moved or copied when a node starts on it with `config`,
+// and updates the address and the cluster id in `identity` (ADR 56). Must run before the node
+// contacts any other node.
 //
 // A member that starts at a new advertised address has either moved or been copied, and its files
 // are the same in both cases. The first rule that applies decides:
 //
-// 1. With a new --copy-name, it belongs to that copy of the cluster.
+// 1. With a new --copy-name, the node belongs to that copy of the cluster.
 // 2. If its address is unchanged, or --moved-from names the old one, it is the same member.
 // 3. If it is a standalone node without --peers or --join, it may start at any address.
 // 4. If --peers has only new addresses, it belongs to a copy that is named after that list.

@@ -22,13 +22,14 @@ class AddressChangeTest : public ::testing::Test {
   std::string StartAt(const std::string& host, const std::vector<std::string>& peers = {}) {
     config_.advertise = {host, 1};
     config_.peers = peers;
-    started_ = identity_;
-    return ResolveAddressChange(config_, &started_).ok() ? started_.cluster_id : "refused";
+    resolved_identity_ = identity_;
+    return ResolveAddressChange(config_, &resolved_identity_).ok() ? resolved_identity_.cluster_id
+                                                                   : "refused";
   }
 
   ServeConfig config_;
   Identity identity_;
-  Identity started_;
+  Identity resolved_identity_;
 };
 
 TEST_F(AddressChangeTest, MemberAtANewAddressIsRefused) {
@@ -44,7 +45,7 @@ TEST_F(AddressChangeTest, MemberAtANewAddressIsRefused) {
 TEST_F(AddressChangeTest, MovedFromAllowsOnlyOneMove) {
   config_.moved_from = "a:1";
   EXPECT_EQ(StartAt("x", {"x:1", "y:1"}), "c1");
-  identity_ = started_;
+  identity_ = resolved_identity_;
   EXPECT_EQ(StartAt("x"), "c1");
   EXPECT_EQ(StartAt("z"), "refused");
 }
@@ -53,7 +54,7 @@ TEST_F(AddressChangeTest, CopyNameMakesOnlyOneCopy) {
   config_.copy_name = "test";
   EXPECT_EQ(StartAt("a"), "c1/test");
   EXPECT_EQ(StartAt("x", {"b:1", "x:1"}), "c1/test");
-  identity_ = started_;
+  identity_ = resolved_identity_;
   EXPECT_EQ(StartAt("x"), "c1/test");
   EXPECT_EQ(StartAt("z", {"z:1"}), "refused");
   config_.copy_name = "other";

@@ -10,10 +10,11 @@ namespace vectron::server {
 // A data directory's `addresses` file holds the last observed IP address of each peer, for starting
 // without DNS (ADR 50). It is only a cache, so losing it is not an error.
 
-// Empty if the file is missing or unreadable. Also empty if the directory was copied or the DNS
-// search domains have changed: the same names may then belong to a restored copy of the cluster.
+// Returns an empty list if the file is missing or unreadable, and also if the directory was copied
+// or the DNS search domains have changed: the same names may then belong to a restored copy of the
+// cluster.
 net::Resolver::HostIps LoadAddresses(const std::string& dir);
-// Atomic and durable. Errors: DISK_FULL, INTERNAL.
+// Writes the file atomically and durably. Errors: DISK_FULL, INTERNAL.
 Status SaveAddresses(const std::string& dir, const net::Resolver::HostIps& ips);
 
 }  // namespace vectron::server

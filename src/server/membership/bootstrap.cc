@@ -19,13 +19,13 @@ bool IsInitialMember(StoreId store, const std::vector<Peer>& initial_members) {
 }
 
 // After voting, a node only waits for the others to cast the same vote.
-NextStep StepAfterVoting(const BootstrapState& self, const Responses& responses) {
+BootstrapStep StepAfterVoting(const BootstrapState& self, const Responses& responses) {
   std::vector<std::string> missing;
   for (const auto& [address, response] : responses) {
     if (!response.has_value()) {
       missing.push_back(address);
     } else if (response->voted_for == self.voted_for) {
-      if (response->has_cluster) return StartCluster{};  // it saw a unanimous vote
+      if (response->has_cluster) return StartCluster{};  // the peer saw a unanimous vote
     } else if (response->has_cluster || !IsInitialMember(response->store, self.voted_for)) {
       return Wait{fmt::format(
           "the node at {} was replaced during cluster bootstrap: if the cluster has never served "
@@ -53,7 +53,7 @@ std::vector<Peer> InitialMembersOf(const BootstrapState& self, const Responses& 
 
 }  // namespace
 
-NextStep NextBootstrapStep(const BootstrapState& self, const Responses& responses) {
+BootstrapStep NextBootstrapStep(const BootstrapState& self, const Responses& responses) {
   if (!self.voted_for.empty()) return StepAfterVoting(self, responses);
   std::vector<std::string> missing;
   for (const auto& [address, response] : responses) {

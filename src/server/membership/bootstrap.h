@@ -48,7 +48,7 @@ struct StartCluster {};  // start the cluster that this node voted for
 struct Join {
   std::string address;  // a node of the existing cluster
 };
-using NextStep = std::variant<Wait, BootstrapVote, StartCluster, Join>;
+using BootstrapStep = std::variant<Wait, BootstrapVote, StartCluster, Join>;
 
 // Returns the next step of the bootstrap protocol, by which nodes started with the same --peers
 // list form exactly one cluster despite lost or delayed messages and wiped data directories.
@@ -61,10 +61,12 @@ using NextStep = std::variant<Wait, BootstrapVote, StartCluster, Join>;
 //
 // Nodes with the placement role are ordered first, because the first initial members form the
 // placement group.
-NextStep NextBootstrapStep(const BootstrapState& self,
-                           const std::map<std::string, std::optional<BootstrapState>>& responses);
+BootstrapStep NextBootstrapStep(
+    const BootstrapState& self,
+    const std::map<std::string, std::optional<BootstrapState>>& responses);
 
-// Derives the cluster id from the initial members' store ids, so that all compute the same one.
+// Derives the cluster id from the initial members' store ids, so that every member computes the
+// same id.
 std::string ClusterIdOf(const std::vector<Peer>& initial_members);
 
 }  // namespace vectron::server

@@ -36,13 +36,13 @@ class BootstrapSimulation {
       if (other != address) processes_[address].responses[other].reset();
     }
   }
-  void Call(const std::string& from, const std::string& to) {
+  void FetchState(const std::string& from, const std::string& to) {
     processes_[from].responses[to] = processes_[to].state;
   }
   void Step(const std::string& address) {
     Process& process = processes_[address];
     if (process.state.has_cluster) return;
-    const NextStep step = NextBootstrapStep(process.state, process.responses);
+    const BootstrapStep step = NextBootstrapStep(process.state, process.responses);
     if (const auto* vote = std::get_if<BootstrapVote>(&step)) {
       process.state.voted_for = vote->initial_members;
     } else if (std::holds_alternative<StartCluster>(step)) {
@@ -57,7 +57,7 @@ class BootstrapSimulation {
     const std::string& from = kAddresses[random_.Below(3)];
     const std::string& to = kAddresses[random_.Below(3)];
     if (from != to && random_.Below(2) == 0) {
-      Call(from, to);
+      FetchState(from, to);
     } else {
       Step(from);
     }
@@ -114,16 +114,16 @@ TEST(BootstrapTest, WipedInitialMemberJoinsExistingCluster) {
   BootstrapSimulation simulation(7);
   while (!simulation.AllHaveCluster()) simulation.StepAtRandom();
   simulation.Wipe("b:1");
-  simulation.Call("b:1", "c:1");
+  simulation.FetchState("b:1", "c:1");
   simulation.Step("b:1");
   EXPECT_EQ(simulation.process("b:1").joined, "c:1");
 }
 
 TEST(BootstrapTest, WaitsForMissingPeerAndNamesIt) {
   BootstrapSimulation simulation(1);
-  simulation.Call("a:1", "b:1");
+  simulation.FetchState("a:1", "b:1");
   const Process& a = simulation.process("a:1");
-  const NextStep step = NextBootstrapStep(a.state, a.responses);
+  const BootstrapStep step = NextBootstrapStep(a.state, a.responses);
   ASSERT_TRUE(std::holds_alternative<Wait>(step));
   EXPECT_NE(std::get<Wait>(step).reason.find("c:1"), std::string::npos);
 }
@@ -135,13 +135,14 @@ TEST(BootstrapTest, PlacementNodesAreOrderedFirst) {
   const BootstrapState a = state_of("a:1", 1, false);
   const std::map<std::string, std::optional<BootstrapState>> others = {
       {"b:1", state_of("b:1", 2, false)}, {"c:1", state_of("c:1", 3, true)}};
-  const NextStep step = NextBootstrapStep(a, others);
+  const BootstrapStep step = NextBootstrapStep(a, others);
   ASSERT_TRUE(std::holds_alternative<BootstrapVote>(step));
   const std::vector<Peer>& initial_members = std::get<BootstrapVote>(step).initial_members;
   EXPECT_EQ(initial_members[0], (Peer{NodeId(1), StoreId(3), "c:1", {true, true, true}}));
   EXPECT_EQ(initial_members[1], (Peer{NodeId(2), StoreId(1), "a:1", {false, true, true}}));
 
-  const NextStep without_placement = NextBootstrapStep(a, {{"b:1", state_of("b:1", 2, false)}});
+  const BootstrapStep without_placement =
+      NextBootstrapStep(a, {{"b:1", state_of("b:1", 2, false)}});
   ASSERT_TRUE(std::holds_alternative<Wait>(without_placement));
   EXPECT_NE(std::get<Wait>(without_placement).reason.find("--roles"), std::string::npos);
 }
@@ -150,7 +151,7 @@ TEST(BootstrapTest, ReportsMismatchedPeersAndCopiedDirectories) {
   BootstrapState self{"a:1", StoreId(1), kAddresses, {}, false};
   BootstrapState other{"b:1", StoreId(2), {"a:1", "b:1"}, {}, false};
   const auto reason = [&] {
-    const NextStep step = NextBootstrapStep(self, {{"b:1", other}});
+    const BootstrapStep step = NextBootstrapStep(self, {{"b:1", other}});
     return std::holds_alternative<Wait>(step) ? std::get<Wait>(step).reason : "";
   };
   EXPECT_NE(reason().find("different --peers"), std::string::npos);

@@ -8,12 +8,12 @@ namespace vectron::server {
 namespace {
 
 constexpr std::string_view kCachedMapMagic = "VTRNLMAP";
-// A vectron.peer.ClusterMap. Files of earlier formats are ignored.
+// The file's payload is a serialized vectron.peer.ClusterMap. Files of earlier formats are ignored.
 constexpr uint32_t kCachedMapFormat = 5;
 
 std::string CachedMapPath(const std::string& dir) { return dir + "/map"; }
 
-StatusOr<cluster::ClusterMapPtr> Load(const std::string& path) {
+StatusOr<cluster::ClusterMapPtr> ReadCachedMapFile(const std::string& path) {
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
   if (!file.has_value()) return cluster::ClusterMapPtr();
   VECTRON_ASSIGN_OR_RETURN(const std::string_view bytes,
@@ -24,7 +24,7 @@ StatusOr<cluster::ClusterMapPtr> Load(const std::string& path) {
 }  // namespace
 
 cluster::ClusterMapPtr LoadCachedMap(const std::string& dir) {
-  StatusOr<cluster::ClusterMapPtr> map = Load(CachedMapPath(dir));
+  StatusOr<cluster::ClusterMapPtr> map = ReadCachedMapFile(CachedMapPath(dir));
   if (map.ok()) return *std::move(map);
   VECTRON_LOG_WARN("ignoring the cached cluster map: {}", map.status().ToString());
   return nullptr;

@@ -92,8 +92,8 @@ void ClusterJoiner::SendHellos(const std::vector<std::string>& addresses,
     {
       MutexLock lock(responses_->mutex);
       responses_->hellos.try_emplace(address);
-      // Each hello needs a new connection. Adding more while a peer is slow would queue TLS
-      // handshakes there faster than it completes them, until every hello times out.
+      // Each hello needs a new connection. Sending more hellos to a slow peer would queue TLS
+      // handshakes on it faster than it completes them, until every hello times out.
       if (!responses_->in_flight.insert(address).second) continue;
     }
     cluster::FetchHello(
@@ -177,10 +177,10 @@ std::vector<Peer> ClusterJoiner::FindPeers(const Identity& identity) {
   MutexLock lock(responses_->mutex);
   for (const std::string& address : addresses) {
     const std::optional<cluster::ProcessHello>& hello = responses_->hellos[address];
-    const bool is_other = hello.has_value() && hello->cluster_id == identity.cluster_id &&
-                          hello->node != NodeId() && hello->node != identity.node;
+    const bool is_cluster_peer = hello.has_value() && hello->cluster_id == identity.cluster_id &&
+                                 hello->node != NodeId() && hello->node != identity.node;
     // The dialed name may be an alias, or another node's name in stale DNS.
-    if (!is_other || hello->address.empty()) continue;
+    if (!is_cluster_peer || hello->address.empty()) continue;
     peers.push_back({hello->node, hello->store, hello->address});
   }
   return peers;
@@ -198,7 +198,7 @@ Status ClusterJoiner::Bootstrap(Identity* identity) {
   }
   const BootstrapState self{options_.self.addresses.internal, identity->store, options_.peers,
                             identity->initial_members,        false,           options_.self.roles};
-  const NextStep step = NextBootstrapStep(self, others);
+  const BootstrapStep step = NextBootstrapStep(self, others);
   if (const auto* vote = std::get_if<BootstrapVote>(&step)) {
     identity->initial_members = vote->initial_members;
     VECTRON_RETURN_IF_ERROR(Save(*identity));
@@ -259,7 +259,7 @@ Status ClusterJoiner::AttachGateway(Identity* identity) {
 Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
   const std::string& name = options_.copy_name;
   std::map<std::string, std::vector<cluster::ProcessHello>> clusters;
-  size_t count = 0;  // members that responded, plus addresses with a response pending
+  size_t seed_count = 0;  // members that responded, plus addresses with a response pending
   {
     MutexLock lock(responses_->mutex);
     for (const auto& [address, hello] : responses_->hellos) {
@@ -267,14 +267,15 @@ Status ClusterJoiner::FindCluster(const std::vector<std::string>& addresses) {
           hello.has_value() && hello->node != NodeId() &&
           (name.empty() || hello->cluster_id == ClusterIdOfCopy(hello->cluster_id, name));
       if (is_member) clusters[hello->cluster_id].push_back(*hello);
-      count += is_member || !responses_->errors.contains(address) ? 1 : 0;
+      seed_count += is_member || !responses_->errors.contains(address) ? 1 : 0;
     }
   }
   for (const auto& [cluster_id, members] : clusters) {
     // Require a majority, because a node of another cluster may have taken over a seed's address.
-    if (cluster_id_.empty() && 2 * members.size() > count) cluster_id_ = cluster_id;
+    if (cluster_id_.empty() && 2 * members.size() > seed_count) cluster_id_ = cluster_id;
     if (cluster_id != cluster_id_) continue;
-    // This comes first, because a copy's placement addresses may include those of the original.
+    // Restrict calls to this cluster before adding addresses, because the placement addresses of a
+    // copied cluster may include nodes of the original.
     environment_.channels->SetCluster(cluster_id_);
     for (const cluster::ProcessHello& member : members) {
       environment_.placement->AddAddresses(member.placement_addresses);

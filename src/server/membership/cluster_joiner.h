@@ -22,7 +22,7 @@ class ClusterJoiner {
   struct Options {
     std::string dir;                 // directory of the identity file
     std::vector<std::string> peers;  // initial members including `self`, sorted
-    // Nodes of a running cluster. If this and `peers` are empty, the node is standalone.
+    // Nodes of a running cluster. If both `join` and `peers` are empty, the node is standalone.
     std::vector<std::string> join;
     cluster::NodeInfo self;  // advertised to other nodes
     std::string copy_name;   // if set, only a copy with this name is joined or bootstrapped
@@ -39,7 +39,8 @@ class ClusterJoiner {
   ClusterJoiner(Options options, const Environment& environment);
 
   // Advances the join without waiting for other nodes. Returns OK once `identity` has a node id and
-  // a cluster id and has been saved. UNAVAILABLE describes what is missing; other errors are fatal.
+  // a cluster id and has been saved. UNAVAILABLE means that the caller should poll again, and
+  // describes what is missing; other errors are fatal.
   Status Poll(Identity* identity);
 
   // For a member that cannot reach its peers: returns the peers found so far at the configured or
@@ -64,9 +65,10 @@ class ClusterJoiner {
   // A stateless gateway only obtains the cluster id and the addresses of placement.
   Status AttachGateway(Identity* identity);
   // Picks the cluster that most responding seeds belong to, and passes its placement addresses to
-  // the client. From then on, calls reach only that cluster. UNAVAILABLE until there is one.
+  // the client. From then on, calls reach only that cluster. Returns UNAVAILABLE until one cluster
+  // has a majority.
   Status FindCluster(const std::vector<std::string>& addresses);
-  // UNAVAILABLE with `reason` and the last error of each unreachable peer.
+  // Returns UNAVAILABLE with `reason` and the last error of each unreachable peer.
   Status WaitingStatus(std::string reason) const;
   void Register(StoreId store);
   void SendHellos(const std::vector<std::string>& addresses, const cluster::ExpectedPeer& expected);

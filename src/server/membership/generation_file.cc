@@ -15,9 +15,10 @@ namespace {
 
 constexpr std::string_view kGenerationMagic = "VTRNGENR";
 constexpr uint32_t kGenerationFormat = 1;
-// A copy made within this period, with no restart since, cannot be distinguished from the original.
-// Each generation costs one entry in the placement log.
-constexpr std::chrono::minutes kPeriod{5};
+// The interval between generations. A copy of the data directory made within this period, with no
+// restart since, cannot be distinguished from the original. Each generation costs one entry in the
+// placement log.
+constexpr std::chrono::minutes kGenerationPeriod{5};
 
 }  // namespace
 
@@ -74,11 +75,11 @@ void GenerationFile::RunMaintenance() {
     state = state_;
   }
   const TimePoint now = clock_.Now();
-  if (state.is_acknowledged && now >= next_) {
+  if (state.is_acknowledged && now >= next_generation_time_) {
     const cluster::StoreGeneration& last = state.generation;
     state = {{last.number + 1, RandomSeed(), last.nonce}, false};
     if (!Save(state)) return;
-    next_ = now + kPeriod;
+    next_generation_time_ = now + kGenerationPeriod;
     MutexLock lock(mutex_);
     state_ = state;
   } else if (state != saved_) {

@@ -16,7 +16,7 @@ namespace vectron::server {
 //
 // - It advances only after placement has acknowledged the current one, so placement is never two
 //   generations behind.
-// - It is durable before it is reported, so a crash never leaves an older one than placement has.
+// - It is durable before it is reported, so after a crash the file is never behind placement.
 //
 // Thread-safe, except for `RunMaintenance`.
 class GenerationFile {
@@ -51,7 +51,7 @@ class GenerationFile {
   const Clock& clock_;
   // Accessed only by `RunMaintenance`.
   State saved_;
-  TimePoint next_;  // when the next generation is due
+  TimePoint next_generation_time_;  // when the next generation is due
   mutable Mutex mutex_;
   State state_ ABSL_GUARDED_BY(mutex_);
 };

@@ -28,7 +28,7 @@ TEST_F(GenerationFileTest, RestartAdvancesGenerationOnlyAfterAcknowledgment) {
   file->OnAcknowledged(first);
   file->RunMaintenance();
   const cluster::StoreGeneration second = file->Current();
-  EXPECT_EQ(second.number, 2u) << "the restart still had to be counted";
+  EXPECT_EQ(second.number, 2u) << "the advance that was deferred at restart happens now";
   EXPECT_EQ(second.previous_nonce, first.nonce);
   EXPECT_NE(second.nonce, first.nonce);
   file->OnAcknowledged(first);

@@ -15,7 +15,7 @@ namespace {
 constexpr std::string_view kMagic = "VTRNNODE";
 constexpr uint32_t kFormat = 1;
 
-std::string PathIn(const std::string& dir) { return dir + "/identity"; }
+std::string IdentityPath(const std::string& dir) { return dir + "/identity"; }
 
 // One line per entry: a keyword followed by its values.
 std::string Encode(const Identity& identity) {
@@ -108,11 +108,11 @@ std::string ClusterIdOfCopy(std::string_view cluster_id, std::string_view name) 
 
 bool HasIdentity(const std::string& dir) {
   std::error_code error;
-  return std::filesystem::exists(PathIn(dir), error);
+  return std::filesystem::exists(IdentityPath(dir), error);
 }
 
-StatusOr<Identity> LoadIdentity(const std::string& dir) {
-  const std::string path = PathIn(dir);
+StatusOr<Identity> LoadOrCreateIdentity(const std::string& dir) {
+  const std::string path = IdentityPath(dir);
   VECTRON_ASSIGN_OR_RETURN(const auto file, ReadWholeFile(path));
   if (file.has_value()) {
     VECTRON_ASSIGN_OR_RETURN(const std::string_view text,
@@ -126,7 +126,8 @@ StatusOr<Identity> LoadIdentity(const std::string& dir) {
 }
 
 Status SaveIdentity(const std::string& dir, const Identity& identity) {
-  return WriteFileAtomically(PathIn(dir), WrapWithChecksum(kMagic, kFormat, Encode(identity)));
+  return WriteFileAtomically(IdentityPath(dir),
+                             WrapWithChecksum(kMagic, kFormat, Encode(identity)));
 }
 
 std::vector<cluster::NodeInfo> NodesOf(const std::vector<Peer>& peers) {

@@ -29,7 +29,8 @@ struct Identity {
   ReplicaId placement_replica;
   // The cluster's nodes as of the last map, used to find them again after a restart.
   std::vector<Peer> last_seen_nodes;
-  // The cluster version as of the last map, or 0 if unknown. The data may use its formats.
+  // The cluster version as of the last map, or 0 if unknown. The data directory may contain on-disk
+  // formats of that version.
   ClusterVersion cluster_version = 0;
 
   const std::vector<Peer>& known_nodes() const {
@@ -42,15 +43,16 @@ struct Identity {
 // A copy of a cluster has the id ORIGIN/NAME (ADR 56). Nodes identify themselves to each other by
 // the whole id. The catalog and the shards, which were copied, contain only ORIGIN.
 //
-// Returns ORIGIN alone if `name` is empty. Both accept the id of an original or of a copy.
+// ClusterIdOfCopy returns ORIGIN/NAME, or ORIGIN if `name` is empty. OriginOf returns ORIGIN. Both
+// accept the id of an original or of a copy.
 std::string ClusterIdOfCopy(std::string_view cluster_id, std::string_view name);
 std::string OriginOf(std::string_view cluster_id);
 
 bool HasIdentity(const std::string& dir);
 // Reads the identity file, or creates it with a new store id. Errors: CORRUPTION,
 // INCOMPATIBLE_FORMAT.
-StatusOr<Identity> LoadIdentity(const std::string& dir);
-// Atomic and durable.
+StatusOr<Identity> LoadOrCreateIdentity(const std::string& dir);
+// Writes the identity file atomically and durably.
 Status SaveIdentity(const std::string& dir, const Identity& identity);
 
 // Converts peers to cluster map entries. Fields that Peer lacks keep their defaults.

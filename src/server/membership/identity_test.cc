@@ -10,18 +10,18 @@ namespace {
 
 TEST(IdentityTest, StoreIdIsStableAndUniquePerDirectory) {
   const vectron::testing::TempDir dir;
-  const auto first = LoadIdentity(dir.path());
+  const auto first = LoadOrCreateIdentity(dir.path());
   ASSERT_TRUE(first.ok()) << first.status();
   EXPECT_NE(first->store, StoreId());
   EXPECT_EQ(first->node, NodeId());
-  EXPECT_EQ(*LoadIdentity(dir.path()), *first);
+  EXPECT_EQ(*LoadOrCreateIdentity(dir.path()), *first);
   const vectron::testing::TempDir other;
-  EXPECT_NE(LoadIdentity(other.path())->store, first->store);
+  EXPECT_NE(LoadOrCreateIdentity(other.path())->store, first->store);
 }
 
 TEST(IdentityTest, AllFieldsRoundTrip) {
   const vectron::testing::TempDir dir;
-  Identity identity = *LoadIdentity(dir.path());
+  Identity identity = *LoadOrCreateIdentity(dir.path());
   identity.node = NodeId(3);
   identity.cluster_id = "c1/copy";
   identity.address = "b:1";
@@ -33,17 +33,17 @@ TEST(IdentityTest, AllFieldsRoundTrip) {
   identity.placement_replica = ReplicaId(2);
   identity.last_seen_nodes = {{NodeId(9), StoreId(7), "c:1"}};
   ASSERT_TRUE(SaveIdentity(dir.path(), identity).ok());
-  EXPECT_EQ(*LoadIdentity(dir.path()), identity);
+  EXPECT_EQ(*LoadOrCreateIdentity(dir.path()), identity);
 }
 
 TEST(IdentityTest, DetectsCorruption) {
   const vectron::testing::TempDir dir;
-  ASSERT_TRUE(LoadIdentity(dir.path()).ok());
+  ASSERT_TRUE(LoadOrCreateIdentity(dir.path()).ok());
   const std::string path = dir.path() + "/identity";
   std::string bytes = **ReadWholeFile(path);
   bytes.back() ^= 1;
   ASSERT_TRUE(WriteFileAtomically(path, bytes).ok());
-  EXPECT_EQ(ReasonOf(LoadIdentity(dir.path()).status()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(LoadOrCreateIdentity(dir.path()).status()), Reason::kCorruption);
 }
 
 }  // namespace

@@ -89,13 +89,13 @@ std::string LocalStatus::PlacementError(const cluster::ClusterMap* map,
 
 cluster::ClusterStatus::Group LocalStatus::DescribeGroup(
     GroupId id, const std::vector<cluster::ShardReplica>& replicas,
-    const std::vector<cluster::ReplicaReport>& own_replicas,
+    const std::vector<cluster::ReplicaReport>& local_replicas,
     const UnreachableMap& unreachable) const {
   cluster::ClusterStatus::Group out;
   out.group = id;
   const auto local_group = LocalGroup(id);
   const auto report = std::find_if(
-      own_replicas.begin(), own_replicas.end(),
+      local_replicas.begin(), local_replicas.end(),
       [id](const cluster::ReplicaReport& entry) { return GroupOf(entry.shard) == id; });
   if (local_group.ok()) out.term = local_group->term;
   if (local_group.ok() && local_group->leader.has_value() &&
@@ -109,7 +109,7 @@ cluster::ClusterStatus::Group LocalStatus::DescribeGroup(
     replica.info = info;
     replica.live = !unreachable.contains(info.node);
     if (info.node == self_ && local_group.ok()) replica.applied = local_group->applied;
-    if (info.node == self_ && report != own_replicas.end()) {
+    if (info.node == self_ && report != local_replicas.end()) {
       replica.point_count = report->stats.point_count;
       replica.store_bytes = report->stats.store_bytes;
     }

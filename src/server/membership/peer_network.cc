@@ -9,7 +9,8 @@ namespace vectron::server {
 namespace {
 
 // A peer with calls in flight is pinged after this interval without traffic. If the ping times out,
-// the calls fail over to other replicas. The total is about as long as an election takes.
+// the calls fail over to other replicas. The interval plus the timeout is about as long as an
+// election takes.
 constexpr std::chrono::milliseconds kPeerKeepaliveInterval{150};
 constexpr std::chrono::milliseconds kPeerKeepaliveTimeout{350};
 

@@ -20,8 +20,8 @@
 
 namespace vectron::server {
 
-// Owns this node's inbound and outbound connections to the other nodes. A standalone node has one
-// too, so that others can join it. Started and stopped by one thread.
+// Owns this node's inbound and outbound connections to the other nodes. A standalone node also has
+// a PeerNetwork, so that other nodes can join it. Started and stopped by one thread.
 class PeerNetwork {
  public:
   // Listens on the internal address and starts responding to hellos. If the address is in use,

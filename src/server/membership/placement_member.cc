@@ -47,7 +47,7 @@ void PlacementMember::Stop() {
 
 void PlacementMember::OnMap(cluster::ClusterMapPtr map) {
   MutexLock lock(mutex_);
-  newest_ = std::move(map);
+  pending_map_ = std::move(map);
   changed_.NotifyAll();
 }
 
@@ -82,9 +82,9 @@ void PlacementMember::Run() {
     cluster::ClusterMapPtr map;
     {
       MutexLock lock(mutex_);
-      while (!is_stopped_ && newest_ == nullptr) changed_.Wait(mutex_);
+      while (!is_stopped_ && pending_map_ == nullptr) changed_.Wait(mutex_);
       if (is_stopped_) return;
-      map.swap(newest_);
+      map.swap(pending_map_);
     }
     ApplyMap(*map);
     RecordNodes(*map);
@@ -149,8 +149,8 @@ void PlacementMember::RecordNodes(const cluster::ClusterMap& map) {
     }
   }
   if (environment_.server != nullptr) environment_.server->hello().Set(std::move(hello));
-  // The first map also makes the outcome of ResolveAddressChange durable. Until the cluster has
-  // accepted the node, an operator can still correct a wrong flag.
+  // The save after the first map also persists the result of ResolveAddressChange. It is deferred
+  // until the cluster has accepted the node, so that an operator can still correct a wrong flag.
   if (is_identity_saved_ && last_seen_nodes == identity_.last_seen_nodes) return;
   identity_.last_seen_nodes = std::move(last_seen_nodes);
   const Status saved = SaveIdentity(options_.data_dir, identity_);

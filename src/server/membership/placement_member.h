@@ -15,9 +15,10 @@
 
 namespace vectron::server {
 
-// Runs this node's member of the placement group, if it has one. The first initial members get one
-// at bootstrap; afterwards this class follows the cluster map, starting or destroying the member at
-// runtime. It also saves the other nodes' addresses and the cluster version for the next start.
+// Runs this node's member of the placement group, if it has one. The first InitialPlacementSize()
+// initial members start one at bootstrap; afterwards this class follows the cluster map, starting
+// or destroying the member at runtime. It also saves the other nodes' addresses and the cluster
+// version for the next start.
 //
 // Start and Stop must be called from one thread. The other methods are thread-safe and do not
 // block.
@@ -64,12 +65,12 @@ class PlacementMember {
   mutable Mutex mutex_;
   CondVar changed_;
   bool is_stopped_ ABSL_GUARDED_BY(mutex_) = false;
-  cluster::ClusterMapPtr newest_ ABSL_GUARDED_BY(mutex_);  // null once applied
+  cluster::ClusterMapPtr pending_map_ ABSL_GUARDED_BY(mutex_);  // null once applied
   std::vector<cluster::Tombstone> destroyed_ ABSL_GUARDED_BY(mutex_);
 
   // Accessed only by `thread_` while it runs.
   Identity identity_;
-  bool is_identity_saved_ = false;  // by the last RecordNodes
+  bool is_identity_saved_ = false;  // whether the last save in RecordNodes succeeded
   std::unique_ptr<placement::Placement> member_;
   std::unique_ptr<Thread> thread_;
 };
