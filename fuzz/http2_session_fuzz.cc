@@ -132,20 +132,20 @@ std::vector<std::string> FuzzSeeds() {
   {
     Http2Peer peer;
     peer.Request(headers, Framed(std::string(40, 'x')));
-    seeds.push_back(peer.Take());
+    seeds.push_back(peer.TakeOutput());
   }
   {
     Http2Peer peer;
     const int32_t id = peer.Request(headers, Framed("a") + Framed("") + Framed("b"), true);
-    std::string bytes = peer.Take();
+    std::string bytes = peer.TakeOutput();
     peer.Send(id, Framed(std::string(2'000, 'y')));
     peer.Request(headers, Framed("second"));
-    bytes += peer.Take();
+    bytes += peer.TakeOutput();
     const int32_t third = peer.Request(headers, Framed("third"), true);
-    bytes += peer.Take();
+    bytes += peer.TakeOutput();
     peer.Reset(third);
     peer.OpenWindow(id, 10'000);
-    seeds.push_back(bytes + peer.Take());
+    seeds.push_back(bytes + peer.TakeOutput());
   }
   {
     Http2Peer peer;
@@ -156,15 +156,15 @@ std::vector<std::string> FuzzSeeds() {
     peer.Request(others, std::string("\1\0\0\0\3abc", 8));
     others[0].second = "GET";
     peer.Request(others, "");
-    seeds.push_back(peer.Take());
+    seeds.push_back(peer.TakeOutput());
   }
   {
     Http2Peer peer(3);
     const int32_t id = peer.Request(headers, Framed("a") + Framed("bc"));
-    std::string bytes = peer.Take();
+    std::string bytes = peer.TakeOutput();
     for (const int window : {1, 5, 2, 100}) {
       peer.OpenWindow(id, window);
-      bytes += peer.Take();
+      bytes += peer.TakeOutput();
     }
     seeds.push_back(bytes);
   }

@@ -16,8 +16,8 @@ namespace vectron::placement {
 struct AdminPlan {
   // The command to propose; unset if the cluster is already in the requested state.
   std::optional<decltype(Command::body)> command;
-  // Keeps the scheduler from undoing a manual move or leadership transfer. Takes effect once the
-  // command, if any, has been applied.
+  // Exempts the shard from rebalancing after a manual move or leadership transfer. Takes effect
+  // once the command, if any, has been applied.
   std::optional<Pin> pin;
 };
 

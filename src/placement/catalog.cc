@@ -19,13 +19,14 @@ using cluster::NodeState;
 using cluster::ReplicaState;
 using cluster::ShardReplica;
 
-// Includes leaving replicas, so that a repeatedly failing change cannot accumulate them.
+// Maximum number of replicas in a group. It includes leaving replicas, so that a repeatedly failing
+// change cannot accumulate them.
 constexpr size_t kGroupReplicasMax = 4 * kReplicationFactorMax;
 
 // Should not happen: proposers wait for initialization first.
 Status NotInitialized() { return Internal("the cluster is not initialized"); }
 
-ReplicaId NewReplica(Catalog* catalog) {
+ReplicaId AllocateReplicaId(Catalog* catalog) {
   return std::exchange(catalog->next_replica, ReplicaId(catalog->next_replica.value() + 1));
 }
 
@@ -40,7 +41,8 @@ void AddTombstone(GroupId group, const ShardReplica& replica, Catalog* catalog) 
   }
 }
 
-// Builds of different versions apply the same log, so this rule must never change.
+// Raises the cluster version to the highest version that all non-removed nodes support. Builds of
+// different versions apply the same log, so this rule must never change.
 void RaiseClusterVersion(Catalog* catalog) {
   std::optional<ClusterVersion> supported;
   for (const auto& [node, info] : catalog->nodes) {
@@ -150,7 +152,7 @@ Status CheckGeneration(const RegisterNode& command, NodeId node, const Catalog& 
 
 // Returns the other node that has the command's address, or null if there is none. Fails unless the
 // command names that node as displaced.
-StatusOr<NodeInfo*> FindDisplaced(const RegisterNode& command, NodeId self, Catalog* catalog) {
+StatusOr<NodeInfo*> FindDisplacedNode(const RegisterNode& command, NodeId self, Catalog* catalog) {
   const std::string& address = command.info.addresses.internal;
   if (address.empty()) return nullptr;
   for (auto& [node, other] : catalog->nodes) {
@@ -179,7 +181,7 @@ StatusOr<CommandResult> Apply(const RegisterNode& command, int64_t, Catalog* cat
   VECTRON_RETURN_IF_ERROR(CheckGeneration(command, info.node, *catalog));
   VECTRON_RETURN_IF_ERROR(CheckSupports("this node", info.versions, catalog->cluster_version,
                                         Reason::kInvalidArgument));
-  VECTRON_ASSIGN_OR_RETURN(NodeInfo * displaced, FindDisplaced(command, info.node, catalog));
+  VECTRON_ASSIGN_OR_RETURN(NodeInfo * displaced, FindDisplacedNode(command, info.node, catalog));
   if (displaced != nullptr) {
     displaced->addresses = {};
     if (command.remove_displaced) RemovePermanently(displaced, catalog);
@@ -221,7 +223,9 @@ StatusOr<CommandResult> Apply(const SetNodeState& command, int64_t, Catalog* cat
   return CommandResult{info.node.value(), ++catalog->map_version};
 }
 
-Status NoReplicationFactor() { return InvalidArgument("a collection needs at least one replica"); }
+Status ZeroReplicationFactorError() {
+  return InvalidArgument("a collection needs at least one replica");
+}
 
 // Checks that the scheduler's choice, made before the command was committed, is still valid.
 Status CheckPlacements(const CreateCollection& command, const Catalog& catalog) {
@@ -250,29 +254,29 @@ Status CheckPlacements(const CreateCollection& command, const Catalog& catalog) 
 }
 
 // Maps aliases to collection names.
-using AliasOwners = std::map<std::string, std::string>;
+using AliasTargets = std::map<std::string, std::string>;
 
-AliasOwners AliasOwnersOf(const Catalog& catalog) {
-  AliasOwners owners;
+AliasTargets AliasTargetsOf(const Catalog& catalog) {
+  AliasTargets targets;
   for (const auto& [name, info] : catalog.collections) {
-    for (const std::string& alias : info.aliases) owners[alias] = name;
+    for (const std::string& alias : info.aliases) targets[alias] = name;
   }
-  return owners;
+  return targets;
 }
 
 Status ChangeAlias(const cluster::AliasChange& change, const Catalog& catalog,
-                   AliasOwners* owners) {
+                   AliasTargets* targets) {
   std::string collection = change.collection;
   if (!change.rename_from.empty()) {
-    const auto renamed = owners->find(change.rename_from);
-    if (renamed == owners->end()) {
+    const auto renamed = targets->find(change.rename_from);
+    if (renamed == targets->end()) {
       return InvalidArgument(fmt::format("alias '{}' does not exist", change.rename_from));
     }
     collection = std::move(renamed->second);
-    owners->erase(renamed);
+    targets->erase(renamed);
   }
   if (collection.empty()) {
-    owners->erase(change.alias);
+    targets->erase(change.alias);
     return OkStatus();
   }
   if (catalog.collections.contains(change.alias)) {
@@ -281,19 +285,19 @@ Status ChangeAlias(const cluster::AliasChange& change, const Catalog& catalog,
         fmt::format("cannot create alias '{}': a collection with that name exists", change.alias));
   }
   if (!catalog.collections.contains(collection)) return CollectionNotFound(collection);
-  (*owners)[change.alias] = std::move(collection);
+  (*targets)[change.alias] = std::move(collection);
   return OkStatus();
 }
 
 StatusOr<CommandResult> Apply(const ChangeAliases& command, int64_t, Catalog* catalog) {
-  const AliasOwners before = AliasOwnersOf(*catalog);
-  AliasOwners owners = before;
+  const AliasTargets before = AliasTargetsOf(*catalog);
+  AliasTargets targets = before;
   for (const cluster::AliasChange& change : command.changes) {
-    VECTRON_RETURN_IF_ERROR(ChangeAlias(change, *catalog, &owners));
+    VECTRON_RETURN_IF_ERROR(ChangeAlias(change, *catalog, &targets));
   }
-  if (owners == before) return CommandResult{0, catalog->map_version};
+  if (targets == before) return CommandResult{0, catalog->map_version};
   std::map<std::string, std::vector<std::string>> aliases;
-  for (const auto& [alias, collection] : owners) {
+  for (const auto& [alias, collection] : targets) {
     if (aliases[collection].size() == cluster::kAliasesMax) {
       return MakeError(Reason::kLimitExceeded,
                        fmt::format("collection '{}' would have more than {} aliases", collection,
@@ -305,10 +309,10 @@ StatusOr<CommandResult> Apply(const ChangeAliases& command, int64_t, Catalog* ca
   return CommandResult{0, ++catalog->map_version};
 }
 
-Status CheckAttribute(std::string_view what, std::string_view json) {
+Status CheckAttribute(std::string_view attribute_name, std::string_view json) {
   if (json.empty()) return OkStatus();
   return Annotate(ValidateJsonObject(json, {.bytes_max = cluster::kCollectionAttributesBytesMax}),
-                  what);
+                  attribute_name);
 }
 
 Status CheckAttributes(const cluster::CollectionAttributes& attributes) {
@@ -321,13 +325,13 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   if (catalog->cluster_id.empty()) return NotInitialized();
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.config));
   VECTRON_RETURN_IF_ERROR(CheckAttributes(command.attributes));
-  if (command.config.replication_factor == 0) return NoReplicationFactor();
+  if (command.config.replication_factor == 0) return ZeroReplicationFactorError();
   const auto existing = catalog->collections.find(command.config.name);
   if (existing != catalog->collections.end()) {
     return CollectionExists(command.config, existing->second.config);
   }
-  const AliasOwners owners = AliasOwnersOf(*catalog);
-  if (const auto alias = owners.find(command.config.name); alias != owners.end()) {
+  const AliasTargets targets = AliasTargetsOf(*catalog);
+  if (const auto alias = targets.find(command.config.name); alias != targets.end()) {
     return InvalidArgument(
         fmt::format("'{}' is an alias of collection '{}'", alias->first, alias->second));
   }
@@ -337,7 +341,8 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
   info.id = catalog->next_collection;
   catalog->next_collection = CollectionId(info.id.value() + 1);
   info.config = command.config;
-  // A restored configuration has the map versions of another collection.
+  // Reset `added_version`, because a restored configuration has the values of the original
+  // collection.
   for (VectorConfig& vector : info.config.vectors) vector.added_version = 0;
   info.attributes = command.attributes;
   info.config.shard_count = static_cast<uint32_t>(command.placements.size());
@@ -351,7 +356,7 @@ StatusOr<CommandResult> Apply(const CreateCollection& command, int64_t time_ms, 
     shard.range = ranges[i];
     shard.epoch = Epoch{1, 1};
     for (const NodeId node : command.placements[i]) {
-      shard.replicas.push_back({NewReplica(catalog), node});
+      shard.replicas.push_back({AllocateReplicaId(catalog), node});
     }
     info.shards.push_back(std::move(shard));
   }
@@ -372,14 +377,15 @@ StatusOr<CommandResult> Apply(const DropCollection& command, int64_t, Catalog* c
   return result;
 }
 
-// Adds the valid candidates that are not in use as a name or an alias, up to the limit.
-void AddUnusedAliases(const std::vector<std::string>& candidates, const Catalog& catalog,
-                      cluster::CollectionInfo* info) {
-  AliasOwners owners = AliasOwnersOf(catalog);
+// Adds to `info` the candidate aliases that are valid and whose names are not taken by a collection
+// or another alias, up to kAliasesMax.
+void AddAvailableAliases(const std::vector<std::string>& candidates, const Catalog& catalog,
+                         cluster::CollectionInfo* info) {
+  AliasTargets targets = AliasTargetsOf(catalog);
   for (const std::string& alias : candidates) {
     if (info->aliases.size() == cluster::kAliasesMax) break;
     if (!ValidateNewCollectionName(alias).ok() || catalog.collections.contains(alias)) continue;
-    if (owners.emplace(alias, info->config.name).second) info->aliases.push_back(alias);
+    if (targets.emplace(alias, info->config.name).second) info->aliases.push_back(alias);
   }
   std::sort(info->aliases.begin(), info->aliases.end());
 }
@@ -401,7 +407,7 @@ StatusOr<CommandResult> Apply(const PublishCollection& command, int64_t time_ms,
     return MakeError(Reason::kCollectionExists,
                      fmt::format("collection '{}' already exists", command.name));
   }
-  if (AliasOwnersOf(*catalog).contains(command.name)) {
+  if (AliasTargetsOf(*catalog).contains(command.name)) {
     return InvalidArgument(fmt::format("'{}' is an alias of another collection", command.name));
   }
   cluster::CollectionInfo info = std::move(catalog->collections.extract(staging).mapped());
@@ -410,7 +416,7 @@ StatusOr<CommandResult> Apply(const PublishCollection& command, int64_t time_ms,
   info.aliases = exists ? existing->second.aliases : std::vector<std::string>();
   VECTRON_CHECK_OK(Apply(DropCollection{command.name}, time_ms, catalog));
   const auto published = catalog->collections.emplace(command.name, std::move(info)).first;
-  AddUnusedAliases(command.aliases, *catalog, &published->second);
+  AddAvailableAliases(command.aliases, *catalog, &published->second);
   return CommandResult{command.id.value(), ++catalog->map_version};
 }
 
@@ -420,7 +426,7 @@ StatusOr<CommandResult> Apply(const SetReplicationFactor& command, int64_t, Cata
   CollectionConfig config = found->second.config;
   config.replication_factor = command.replication_factor;
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(config));
-  if (config.replication_factor == 0) return NoReplicationFactor();
+  if (config.replication_factor == 0) return ZeroReplicationFactorError();
   if (config != found->second.config) {
     found->second.config = std::move(config);
     ++catalog->map_version;
@@ -428,7 +434,7 @@ StatusOr<CommandResult> Apply(const SetReplicationFactor& command, int64_t, Cata
   return CommandResult{found->second.id.value(), catalog->map_version};
 }
 
-Status CheckChangeable(const CollectionConfig& from, const CollectionConfig& to) {
+Status CheckOnlyMutableSettingsDiffer(const CollectionConfig& from, const CollectionConfig& to) {
   CollectionConfig changed = from;
   changed.replication_factor = to.replication_factor;
   changed.vectors = to.vectors;
@@ -454,10 +460,10 @@ bool AffectsShards(const std::vector<VectorConfig>& from, std::vector<VectorConf
 StatusOr<CommandResult> Apply(const ChangeSettings& command, int64_t, Catalog* catalog) {
   const auto found = catalog->collections.find(command.from.config.name);
   if (found == catalog->collections.end()) return CollectionNotFound(command.from.config.name);
-  VECTRON_RETURN_IF_ERROR(CheckChangeable(command.from.config, command.to.config));
+  VECTRON_RETURN_IF_ERROR(CheckOnlyMutableSettingsDiffer(command.from.config, command.to.config));
   VECTRON_RETURN_IF_ERROR(ValidateCollectionConfig(command.to.config));
   VECTRON_RETURN_IF_ERROR(CheckAttributes(command.to.attributes));
-  if (command.to.config.replication_factor == 0) return NoReplicationFactor();
+  if (command.to.config.replication_factor == 0) return ZeroReplicationFactorError();
   cluster::CollectionInfo& info = found->second;
   const cluster::CollectionSettings current{info.config, info.attributes};
   if (current != command.from) {
@@ -518,6 +524,8 @@ GroupMembers FindGroup(GroupId group, Catalog* catalog) {
   return {};
 }
 
+// Promotes the group's joining replicas and tombstones its leaving ones. Returns false if
+// `completion` is stale or changes nothing.
 bool CompleteChange(const CompletedChange& completion, Catalog* catalog) {
   const GroupMembers group = FindGroup(completion.group, catalog);
   if (group.replicas == nullptr || *group.conf_version != completion.conf_version) return false;
@@ -551,6 +559,7 @@ bool CanHost(GroupId group, NodeId node, const std::vector<ShardReplica>& replic
   return true;
 }
 
+// Returns false, and changes nothing, if `change` is stale or invalid.
 bool ApplyReplicaChange(const ReplicaChange& change, Catalog* catalog) {
   const GroupMembers group = FindGroup(change.group, catalog);
   if (group.replicas == nullptr || *group.conf_version != change.conf_version) return false;
@@ -611,11 +620,11 @@ StatusOr<CommandResult> Apply(const UpdateReplicas& command, int64_t, Catalog* c
   for (const cluster::Tombstone& tombstone : command.destroyed) {
     has_updates |= catalog->tombstones.erase(tombstone) > 0;
   }
-  uint64_t changed = 0;
+  uint64_t applied_count = 0;
   for (const ReplicaChange& change : command.changes)
-    changed += ApplyReplicaChange(change, catalog) ? 1 : 0;
-  if (has_updates || changed > 0) ++catalog->map_version;
-  return CommandResult{changed, catalog->map_version};
+    applied_count += ApplyReplicaChange(change, catalog) ? 1 : 0;
+  if (has_updates || applied_count > 0) ++catalog->map_version;
+  return CommandResult{applied_count, catalog->map_version};
 }
 
 StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* catalog) {
@@ -633,7 +642,7 @@ StatusOr<CommandResult> Apply(const RecoverShard& command, int64_t, Catalog* cat
         fmt::format("shard {} has no replica {}", command.shard.value(), command.survivor.value()));
   }
   // Use a new replica id, so that messages from the old group's other members are ignored.
-  const ShardReplica replacement{NewReplica(catalog), survivor->node, ReplicaState::kMember,
+  const ShardReplica replacement{AllocateReplicaId(catalog), survivor->node, ReplicaState::kMember,
                                  survivor->replica};
   for (const ShardReplica& replica : *group.replicas) {
     if (replica.replica != command.survivor) AddTombstone(id, replica, catalog);
@@ -654,9 +663,9 @@ void CopyMapFields(const Catalog& newer, Catalog* catalog) {
   catalog->api_keys = newer.api_keys;
 }
 
-// Moves every id counter well past the ids in use. The gap covers the ids of dropped objects, which
-// a map does not contain.
-void SkipIds(Catalog* catalog) {
+// Advances every id counter past the highest id in use, plus a safety gap. The gap covers the ids
+// of dropped objects, which a cluster map does not contain.
+void AdvanceIdCounters(Catalog* catalog) {
   const auto raise = [](auto* next, auto used) { *next = std::max(*next, used); };
   for (const auto& [node, info] : catalog->nodes) raise(&catalog->next_node, node);
   for (const ShardReplica& replica : catalog->placement.replicas) {
@@ -699,7 +708,7 @@ StatusOr<CommandResult> Apply(const RecoverPlacement& command, int64_t, Catalog*
     if (replica.node != member.node) AddTombstone(kPlacementGroup, replica, catalog);
   }
   catalog->placement = {catalog->placement.conf_version + 1, {member}};
-  SkipIds(catalog);
+  AdvanceIdCounters(catalog);
   RaiseClusterVersion(catalog);
   catalog->map_version += kRecoveryVersionGap;
   return CommandResult{0, catalog->map_version};
@@ -786,8 +795,8 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
   }
   ClearChangingFlags(required_fences, &changed);
   for (const auto& [name, scope] : scopes) {
-    // While placement is down, gateways may use a map with a pending settings change, so fence that
-    // map too.
+    // While placement is down, gateways may use a map in which the settings change is still
+    // pending. Raise the fence again so that shards reject requests routed with that map.
     if (!ScopeIncludes(scope, FenceScope::kSettings)) continue;
     if (catalog->collections.at(name).pending_change_scope == FenceScope::kAll) continue;
     RaiseShardFences({changed.map_version, changed.map_version}, &changed.collections.at(name));

@@ -39,7 +39,7 @@ struct Catalog {
   std::set<cluster::Tombstone> tombstones;
   // The latest generation reported by each node's data directory. Not part of the cluster map.
   std::map<NodeId, cluster::StoreGeneration> generations;
-  // The highest version that all nodes support, other than removed ones. It never decreases.
+  // The highest version that all non-removed nodes support. It never decreases.
   ClusterVersion cluster_version = 1;
   std::map<std::string, ApiKey> api_keys;  // keyed by name
 
@@ -119,7 +119,7 @@ struct ReplicaChange {
 // fails if it no longer applies.
 struct ChangePlacementGroup {
   ReplicaChange change;
-  uint32_t size = 0;  // Catalog::placement_size
+  uint32_t size = 0;  // the new value of Catalog::placement_size
 
   bool operator==(const ChangePlacementGroup&) const = default;
 };
@@ -136,7 +136,7 @@ struct CompletedChange {
 // valid, so a late or duplicate command has no effect.
 struct UpdateReplicas {
   std::vector<CompletedChange> completed;
-  std::vector<cluster::Tombstone> destroyed;
+  std::vector<cluster::Tombstone> destroyed;  // tombstones whose replicas have been deleted
   std::vector<ReplicaChange> changes;
 
   bool empty() const { return completed.empty() && destroyed.empty() && changes.empty(); }
@@ -183,7 +183,8 @@ struct RaiseFences {
   bool operator==(const RaiseFences&) const = default;
 };
 
-// Clears the pending flag of each collection whose fence still matches. Fences are not lowered.
+// Clears the pending-change flag of each collection whose fence version still equals its entry in
+// `fences`. Fences are not lowered.
 struct AbortChanges {
   FenceVersions fences;
 
@@ -205,8 +206,8 @@ struct Command {
                RevokeApiKey, PublishCollection, RecoverPlacement>
       body;
   // The fences that the shards have applied. If set, the command fails with STALE_EPOCH unless they
-  // are the current fences of the collections that it affects, and success clears the pending
-  // flags. A change of settings raises the fence again when it commits.
+  // are the current fences of the collections that it affects, and success clears their
+  // pending-change flags. A change of settings raises the fence again when it commits.
   std::optional<FenceVersions> enforced_fences = {};
 
   bool operator==(const Command&) const = default;
@@ -236,7 +237,7 @@ Status CollectionExists(const CollectionConfig& config, const CollectionConfig& 
 
 // Extracts the part of the catalog that gateways and workers need.
 cluster::ClusterMapPtr MakeClusterMap(const Catalog& catalog);
-// The reverse. The fields that a map lacks keep their defaults.
+// The inverse of MakeClusterMap. The fields that a map lacks keep their defaults.
 Catalog CatalogOfMap(const cluster::ClusterMap& map);
 
 }  // namespace vectron::placement

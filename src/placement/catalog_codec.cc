@@ -24,7 +24,8 @@ StatusOr<cluster::CollectionInfo> DecodeStoredCollection(const pb::Collection& i
   return info;
 }
 
-Status CheckNodes(const std::vector<cluster::ShardReplica>& replicas, const Catalog& catalog) {
+Status CheckReplicaNodesExist(const std::vector<cluster::ShardReplica>& replicas,
+                              const Catalog& catalog) {
   for (const cluster::ShardReplica& replica : replicas) {
     if (!catalog.nodes.contains(replica.node)) return Malformed("list of nodes");
   }
@@ -93,10 +94,10 @@ StatusOr<Catalog> CatalogFromProto(const pb::Catalog& in) {
   for (const pb::ApiKey& key : in.api_keys()) {
     VECTRON_ASSIGN_OR_RETURN(catalog.api_keys[key.name()], FromProto(key));
   }
-  VECTRON_RETURN_IF_ERROR(CheckNodes(catalog.placement.replicas, catalog));
+  VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(catalog.placement.replicas, catalog));
   for (const auto& [name, info] : catalog.collections) {
     for (const cluster::ShardInfo& shard : info.shards) {
-      VECTRON_RETURN_IF_ERROR(CheckNodes(shard.replicas, catalog));
+      VECTRON_RETURN_IF_ERROR(CheckReplicaNodesExist(shard.replicas, catalog));
     }
   }
   return catalog;

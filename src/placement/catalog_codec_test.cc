@@ -197,9 +197,11 @@ TEST(CatalogCodecTest, EqualLogsProduceEqualCatalogs) {
         ASSERT_EQ(a.status(), b.status());
         ASSERT_EQ(direct, before);
       }
-      Catalog mapped = before;
-      mapped.generations = direct.generations;  // generations are not part of the map
-      ASSERT_EQ(direct.map_version != version, direct != mapped) << "seed " << seed;
+      Catalog expected_if_map_unchanged = before;
+      expected_if_map_unchanged.generations =
+          direct.generations;  // generations are not part of the map
+      ASSERT_EQ(direct.map_version != version, direct != expected_if_map_unchanged)
+          << "seed " << seed;
       CheckInvariants(direct);
       if (HasFatalFailure()) FAIL() << "seed " << seed << " step " << step;
       if (step % 10 == 0) {
@@ -220,11 +222,11 @@ TEST(CatalogCodecTest, DecodingCorruptBytesNeverCrashes) {
           &catalog);
   ApplyOk({1, CreateCollection{Config("b"), {{NodeId(1)}}}}, &catalog);
   ApplyOk({1, DropCollection{"b"}}, &catalog);
-  const std::string good = EncodeCheckpoint({LogIndex(5), catalog, {{"k", "v"}}});
+  const std::string valid_bytes = EncodeCheckpoint({LogIndex(5), catalog, {{"k", "v"}}});
   Random random(3);
   size_t rejected = 0;
   for (int i = 0; i < 4000; ++i) {
-    std::string bytes = good;
+    std::string bytes = valid_bytes;
     bytes[random.Below(bytes.size())] = static_cast<char>(random.Next());
     if (random.Below(4) == 0) bytes.resize(random.Below(bytes.size()));
     const auto state = DecodeCheckpoint(bytes);
@@ -247,7 +249,7 @@ TEST(CatalogCodecTest, DecodingCorruptBytesNeverCrashes) {
   }
 }
 
-// The format from before multi-node clusters.
+// Checkpoints and commands written before multi-node clusters existed must still decode.
 TEST(CatalogCodecTest, ReadsLegacySingleNodeFormat) {
   internal::placement::Checkpoint old;
   old.mutable_catalog()->set_cluster_id("c1");

@@ -32,7 +32,7 @@ StatusOr<CheckpointState> ParseCheckpointFile(std::string_view content, const st
   return state;
 }
 
-std::string CheckpointFile(const CheckpointState& state) {
+std::string EncodeCheckpointFile(const CheckpointState& state) {
   return WrapWithChecksum(kMagic, kFormat, EncodeCheckpoint(state));
 }
 
@@ -46,7 +46,7 @@ StatusOr<std::shared_ptr<CatalogMachine>> CatalogMachine::Open(Options options) 
     VECTRON_ASSIGN_OR_RETURN(CheckpointState state, ParseCheckpointFile(*content, machine->path_));
     const LogIndex applied = state.applied;
     VECTRON_RETURN_IF_ERROR(machine->Load(std::move(state)));
-    machine->durable_ = applied.value();
+    machine->durable_index_ = applied.value();
   }
   return machine;
 }
@@ -62,10 +62,10 @@ CatalogMachine::~CatalogMachine() = default;
 
 LogIndex CatalogMachine::AppliedIndex() const {
   MutexLock lock(mutex_);
-  return applied_;
+  return applied_index_;
 }
 
-LogIndex CatalogMachine::DurableIndex() const { return LogIndex(durable_.load()); }
+LogIndex CatalogMachine::DurableIndex() const { return LogIndex(durable_index_.load()); }
 
 CatalogPtr CatalogMachine::Current() const {
   MutexLock lock(mutex_);
@@ -93,29 +93,29 @@ StatusOr<std::vector<consensus::ApplyResult>> CatalogMachine::Apply(
   }
   std::vector<consensus::ApplyResult> results;
   results.reserve(entries.size());
-  cluster::ClusterMapPtr changed;
-  uint64_t not_durable = 0;
+  cluster::ClusterMapPtr new_map;
+  uint64_t entries_since_checkpoint = 0;
   {
     MutexLock lock(mutex_);
     Catalog next = *catalog_;
     for (size_t i = 0; i < entries.size(); ++i) {
       results.push_back(ApplyEntry(entries[i], commands[i], &next));
-      applied_ = entries[i].index;
+      applied_index_ = entries[i].index;
     }
-    if (next.map_version != catalog_->map_version) map_ = changed = MakeClusterMap(next);
+    if (next.map_version != catalog_->map_version) map_ = new_map = MakeClusterMap(next);
     // Replaced even if the map version is unchanged, because not all of the catalog is in the map.
     catalog_ = std::make_shared<const Catalog>(std::move(next));
-    not_durable = applied_.value() - durable_.load();
+    entries_since_checkpoint = applied_index_.value() - durable_index_.load();
   }
-  if (changed != nullptr && options_.on_map) options_.on_map(changed);
-  if (not_durable >= options_.checkpoint_entries) RequestFlush();
+  if (new_map != nullptr && options_.on_map) options_.on_map(new_map);
+  if (entries_since_checkpoint >= options_.checkpoint_entries) RequestFlush();
   return results;
 }
 
 consensus::ApplyResult CatalogMachine::ApplyEntry(const consensus::CommittedEntry& entry,
                                                   const Command& command, Catalog* next) {
   if (entry.command.empty()) return std::string();
-  if (auto before = sessions_.Find(entry.session)) return *std::move(before);
+  if (auto cached_result = sessions_.Find(entry.session)) return *std::move(cached_result);
   consensus::ApplyResult result = std::string();
   if (const auto applied = ApplyCommand(command, next); applied.ok()) {
     result = EncodeResult(*applied);
@@ -132,7 +132,7 @@ void CatalogMachine::RequestFlush() {
   const bool queued = flush_pool_.TrySubmit([this] {
     flush_queued_ = false;
     const Status status = WriteCheckpoint();
-    // The log retains everything since the last checkpoint, and the next request retries.
+    // The log retains everything since the last checkpoint, and the next RequestFlush retries.
     if (!status.ok()) VECTRON_LOG_WARN("placement: {}", status.ToString());
   });
   if (!queued) flush_queued_ = false;
@@ -140,16 +140,17 @@ void CatalogMachine::RequestFlush() {
 
 Status CatalogMachine::WriteCheckpoint() {
   MutexLock lock(file_mutex_);
-  const CheckpointState state = Save();
-  VECTRON_RETURN_IF_ERROR(WriteFileAtomically(path_, CheckpointFile(state)));
-  durable_ = state.applied.value();
+  const CheckpointState state = CopyState();
+  VECTRON_RETURN_IF_ERROR(WriteFileAtomically(path_, EncodeCheckpointFile(state)));
+  durable_index_ = state.applied.value();
   return OkStatus();
 }
 
 StatusOr<LogIndex> CatalogMachine::SaveSnapshot(const std::string& dir) {
-  const CheckpointState state = Save();
+  const CheckpointState state = CopyState();
   VECTRON_RETURN_IF_ERROR(MakeDirectories(dir));
-  VECTRON_RETURN_IF_ERROR(WriteFileAtomically(dir + std::string(kFileName), CheckpointFile(state)));
+  VECTRON_RETURN_IF_ERROR(
+      WriteFileAtomically(dir + std::string(kFileName), EncodeCheckpointFile(state)));
   return state.applied;
 }
 
@@ -162,7 +163,7 @@ Status CatalogMachine::RestoreSnapshot(const std::string& dir) {
   MutexLock lock(file_mutex_);
   VECTRON_RETURN_IF_ERROR(WriteFileAtomically(path_, *content));
   VECTRON_RETURN_IF_ERROR(Load(std::move(state)));
-  durable_ = applied.value();
+  durable_index_ = applied.value();
   if (options_.on_map) options_.on_map(Map());
   return OkStatus();
 }
@@ -174,15 +175,15 @@ Status CatalogMachine::Load(CheckpointState state) {
     VECTRON_RETURN_IF_ERROR(Annotate(sessions_.Load(change.key, *change.value), path_));
   }
   VECTRON_RETURN_IF_ERROR(Annotate(sessions_.FinishLoad(), path_));
-  applied_ = state.applied;
+  applied_index_ = state.applied;
   map_ = MakeClusterMap(state.catalog);
   catalog_ = std::make_shared<const Catalog>(std::move(state.catalog));
   return OkStatus();
 }
 
-CheckpointState CatalogMachine::Save() const {
+CheckpointState CatalogMachine::CopyState() const {
   MutexLock lock(mutex_);
-  return {applied_, *catalog_, sessions_.Dump()};
+  return {applied_index_, *catalog_, sessions_.Dump()};
 }
 
 }  // namespace vectron::placement

@@ -61,19 +61,19 @@ class CatalogMachine : public consensus::StateMachine {
                                     Catalog* next) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Replaces the whole state.
   Status Load(CheckpointState state);
-  CheckpointState Save() const;
+  CheckpointState CopyState() const;
 
   const Options options_;
   const std::string path_;  // the checkpoint file
 
   mutable Mutex mutex_;
-  LogIndex applied_ ABSL_GUARDED_BY(mutex_);
+  LogIndex applied_index_ ABSL_GUARDED_BY(mutex_);
   CatalogPtr catalog_ ABSL_GUARDED_BY(mutex_);
   cluster::ClusterMapPtr map_ ABSL_GUARDED_BY(mutex_);
   consensus::SessionTable sessions_ ABSL_GUARDED_BY(mutex_);
 
   Mutex file_mutex_;  // serializes checkpoint writes; acquired before mutex_
-  std::atomic<uint64_t> durable_{0};
+  std::atomic<uint64_t> durable_index_{0};
   std::atomic<bool> flush_queued_{false};
   ThreadPool flush_pool_;  // declared last because its task uses the other members
 };

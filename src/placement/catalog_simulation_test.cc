@@ -140,13 +140,13 @@ constexpr uint64_t kSeeds = 12;
 using CatalogSimulationTest = vectron::testing::SimTest;
 
 TEST_F(CatalogSimulationTest, SameSeedGivesSameRun) {
-  const auto run_counters = [] {
+  const auto run_and_get_stats = [] {
     CatalogUnderTest sut;
     vectron::testing::RandomRun run(1, &sut);
     EXPECT_EQ(run.Run(), std::nullopt);
     return run.GetStats();
   };
-  EXPECT_EQ(run_counters(), run_counters());
+  EXPECT_EQ(run_and_get_stats(), run_and_get_stats());
 }
 
 class CatalogSeedsTest : public CatalogSimulationTest,

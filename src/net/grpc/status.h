@@ -23,8 +23,8 @@ grpc::Status ToGrpcStatus(const Status& status,
 // the transport, the result has only the code and message, and its reason is kNone.
 Status FromGrpcStatus(const grpc::Status& status);
 
-// Unpacks the detail with the type of `detail_message` into `detail_message`. Returns false if
-// there is none.
+// Looks for a status detail of the same type as `detail_message`, and unpacks it into that message.
+// Returns false if there is none.
 bool FindDetail(const grpc::Status& status, google::protobuf::Message* detail_message);
 
 }  // namespace vectron::net
