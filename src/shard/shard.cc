@@ -104,9 +104,9 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
   if (is_new) {
     VECTRON_ASSIGN_OR_RETURN(path, directory.PrepareNext());
   }
-  ShardState::InitialState first;
+  ShardState::InitialState initial;
   if (!is_new || !options.is_joining) {
-    first.description = std::make_shared<const Description>(options.description);
+    initial.description = std::make_shared<const Description>(options.description);
   }
   VECTRON_ASSIGN_OR_RETURN(
       auto state,
