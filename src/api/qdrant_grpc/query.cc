@@ -62,7 +62,7 @@ Status ConvertPairs(const Repeated<Message>& in, std::vector<gateway::ContextPai
 // Query kinds ---------------------------------------------------------------------------------
 
 // JSON cannot carry NaN or infinity, so the code behind the REST API does not expect them.
-Status CopyFinite(std::string_view name, float in, float* out) {
+Status ConvertFiniteFloat(std::string_view name, float in, float* out) {
   *out = in;
   return std::isfinite(in) ? OkStatus() : InvalidArgument(fmt::format("{} is not finite", name));
 }
@@ -90,7 +90,7 @@ Status ConvertNearestWithMmr(const pb::NearestInputWithMmr& in, gateway::Nearest
   gateway::Mmr& mmr = out->mmr.emplace();
   mmr.candidate_count = in.mmr().candidates_limit();
   if (in.mmr().has_diversity()) {
-    VECTRON_RETURN_IF_ERROR(CopyFinite("diversity", in.mmr().diversity(), &mmr.diversity));
+    VECTRON_RETURN_IF_ERROR(ConvertFiniteFloat("diversity", in.mmr().diversity(), &mmr.diversity));
   }
   return ConvertInput(in.nearest(), &out->vector);
 }
@@ -100,13 +100,13 @@ Status ConvertFeedback(const pb::RelevanceFeedbackInput& in, gateway::FeedbackQu
   for (const pb::FeedbackItem& item : in.feedback()) {
     gateway::FeedbackQuery::Example& example = out->examples.emplace_back();
     VECTRON_RETURN_IF_ERROR(ConvertInput(item.example(), &example.vector));
-    VECTRON_RETURN_IF_ERROR(CopyFinite("a feedback score", item.score(), &example.score));
+    VECTRON_RETURN_IF_ERROR(ConvertFiniteFloat("a feedback score", item.score(), &example.score));
   }
   if (in.strategy().has_naive()) {
     const pb::NaiveFeedbackStrategy& naive = in.strategy().naive();
-    VECTRON_RETURN_IF_ERROR(CopyFinite("naive.a", naive.a(), &out->target_weight));
-    VECTRON_RETURN_IF_ERROR(CopyFinite("naive.b", naive.b(), &out->exponent));
-    VECTRON_RETURN_IF_ERROR(CopyFinite("naive.c", naive.c(), &out->pair_weight));
+    VECTRON_RETURN_IF_ERROR(ConvertFiniteFloat("naive.a", naive.a(), &out->target_weight));
+    VECTRON_RETURN_IF_ERROR(ConvertFiniteFloat("naive.b", naive.b(), &out->exponent));
+    VECTRON_RETURN_IF_ERROR(ConvertFiniteFloat("naive.c", naive.c(), &out->pair_weight));
     if (naive.b() < 0) return InvalidArgument("naive.b must not be negative");
   }
   return ConvertInput(in.target(), &out->target);
@@ -114,7 +114,7 @@ Status ConvertFeedback(const pb::RelevanceFeedbackInput& in, gateway::FeedbackQu
 
 Status ConvertRrf(const pb::Rrf& in, gateway::FusionQuery* out) {
   for (const float weight : in.weights()) {
-    VECTRON_RETURN_IF_ERROR(CopyFinite("a weight", weight, &out->weights.emplace_back()));
+    VECTRON_RETURN_IF_ERROR(ConvertFiniteFloat("a weight", weight, &out->weights.emplace_back()));
   }
   return in.has_k() ? ConvertCount("rrf.k", in.k(), 1, &out->rrf_k) : OkStatus();
 }
@@ -210,7 +210,8 @@ Status ConvertCommonFields(const Message& in, QueryTree* tree) {
   }
   if constexpr (requires { in.score_threshold(); }) {
     float threshold = 0;
-    VECTRON_RETURN_IF_ERROR(CopyFinite("score_threshold", in.score_threshold(), &threshold));
+    VECTRON_RETURN_IF_ERROR(
+        ConvertFiniteFloat("score_threshold", in.score_threshold(), &threshold));
     if (in.has_score_threshold()) tree->params.set_score_threshold(threshold);
   }
   if constexpr (requires { in.using_(); }) {

@@ -14,7 +14,8 @@
 namespace vectron::api::qdrant_grpc {
 namespace {
 
-// Charges the amount by which `text` grows in JSON, where a control character takes six bytes.
+// Charges the decode budget for the bytes that JSON escaping adds to `text`. An escaped control
+// character takes six bytes instead of one.
 Status ChargeEscapes(std::string_view text) {
   const auto is_control = [](char c) { return static_cast<unsigned char>(c) < 0x20; };
   return gateway::ChargeDecoded(5 * std::count_if(text.begin(), text.end(), is_control));

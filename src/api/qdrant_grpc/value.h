@@ -16,14 +16,14 @@ namespace pb = ::qdrant;
 
 using ValueMap = google::protobuf::Map<std::string, pb::Value>;
 
-// A double is written with a fraction or an exponent, so that it is read back as a double. Errors:
-// INVALID_ARGUMENT for NaN and infinity, and those of ChargeDecoded.
+// Writes `value` as JSON. A double is written with a fraction or an exponent, so that it is read
+// back as a double. Errors: INVALID_ARGUMENT for NaN and infinity, and those of ChargeDecoded.
 Status WriteValue(const pb::Value& value, JsonWriter* json);
 Status WriteValues(const ValueMap& members, JsonWriter* json);
 StatusOr<std::string> ToJsonObject(const ValueMap& members);
 
-// Parses a JSON object and returns the number of values in it, at all depths. An integer that does
-// not fit in int64 becomes a double. Of duplicate keys, the last one wins.
+// Parses a JSON object into `out` and returns the number of values in it, at all depths. An integer
+// that does not fit in int64 becomes a double. If a key is repeated, its last value wins.
 StatusOr<size_t> FillValues(std::string_view object, ValueMap* out);
 
 }  // namespace vectron::api::qdrant_grpc

@@ -9,8 +9,8 @@
 #include "gateway/decode_budget.h"
 #include "model/collection.h"
 
-// A request and the corresponding operation of a batch are different messages with the same fields,
-// so most converters are templates.
+// A standalone write request and the corresponding batch operation are different messages with the
+// same fields, so most converters are templates.
 
 namespace vectron::api::qdrant_grpc {
 namespace {
@@ -26,7 +26,7 @@ Status AddVector(const std::string& name, const pb::Vector& in, Point* out) {
 
 // `Message` is pb::PointStruct or pb::PointVectors.
 template <typename Message>
-Status CopyPoint(const Message& in, Point* out) {
+Status ConvertPoint(const Message& in, Point* out) {
   VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(Point)));
   VECTRON_ASSIGN_OR_RETURN(out->id, ToPointId(in.id()));
   if (!in.has_vectors()) return InvalidArgument("'vectors' is missing");
@@ -48,7 +48,7 @@ template <typename Op, typename Message>
 StatusOr<WriteRequest> WithPoints(Op op, const Message& in) {
   VECTRON_RETURN_IF_ERROR(CheckNoShardKey(in));
   for (int i = 0; i < in.points_size(); ++i) {
-    const Status status = CopyPoint(in.points(i), &op.points.emplace_back());
+    const Status status = ConvertPoint(in.points(i), &op.points.emplace_back());
     if (!status.ok()) return Annotate(status, fmt::format("points[{}]", i));
   }
   VECTRON_ASSIGN_OR_RETURN(op.condition, ToFilter(in.update_filter()));

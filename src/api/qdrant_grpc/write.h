@@ -17,7 +17,7 @@ StatusOr<gateway::WriteRequest> ToWrite(const pb::DeletePointVectors& request);
 StatusOr<gateway::WriteRequest> ToWrite(const pb::SetPayloadPoints& request);
 StatusOr<gateway::WriteRequest> ToWrite(const pb::DeletePayloadPoints& request);
 StatusOr<gateway::WriteRequest> ToWrite(const pb::ClearPayloadPoints& request);
-// OverwritePayload has the same request message as SetPayload.
+// Not a ToWrite overload, because OverwritePayload has the same request message as SetPayload.
 StatusOr<gateway::WriteRequest> ToOverwrite(const pb::SetPayloadPoints& request);
 
 StatusOr<std::vector<gateway::WriteRequest>> ToWrites(const pb::UpdateBatchPoints& request,

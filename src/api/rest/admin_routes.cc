@@ -78,10 +78,11 @@ void MoveShardReplica(const RestContext& context, const CallPtr& call) {
 void AddAdminRoutes(const RestContext& context, Router* router) {
   const auto add = RouteAdder(context, router);
   add("GET", "/cluster/status", RouteBody::kNone, GetClusterStatus);
-  // PUT, because any web page can make a browser send a POST that has no body.
-  constexpr char kDrain[] = "/cluster/nodes/{node_id}/drain";
-  add("PUT", kDrain, RouteBody::kNone, ChangeNodeState<cluster::DrainNode>);
-  add("DELETE", kDrain, RouteBody::kNone, ChangeNodeState<cluster::UndrainNode>);
+  // Draining uses PUT to prevent cross-site request forgery: any web page can make a browser send a
+  // POST that has no body.
+  constexpr char kDrainPath[] = "/cluster/nodes/{node_id}/drain";
+  add("PUT", kDrainPath, RouteBody::kNone, ChangeNodeState<cluster::DrainNode>);
+  add("DELETE", kDrainPath, RouteBody::kNone, ChangeNodeState<cluster::UndrainNode>);
   add("POST", "/cluster/shards/{shard_id}/move", RouteBody::kJson, MoveShardReplica);
 }
 

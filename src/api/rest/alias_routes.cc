@@ -35,9 +35,9 @@ Status ReadStringMembers(JsonReader* json, std::initializer_list<Member> members
 
 Status ReadAction(JsonReader* json, cluster::AliasChange* change) {
   VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(*change)));
-  int count = 0;
+  int action_count = 0;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
-    ++count;
+    ++action_count;
     if (key == "create_alias") {
       return ReadStringMembers(
           json, {{"alias_name", &change->alias}, {"collection_name", &change->collection}});
@@ -47,7 +47,7 @@ Status ReadAction(JsonReader* json, cluster::AliasChange* change) {
     return ReadStringMembers(
         json, {{"old_alias_name", &change->rename_from}, {"new_alias_name", &change->alias}});
   }));
-  return count == 1 ? OkStatus() : json->Error("expected one action in each object");
+  return action_count == 1 ? OkStatus() : json->Error("expected one action in each object");
 }
 
 StatusOr<cluster::ChangeAliases> ParseActions(std::string_view body) {
@@ -76,7 +76,7 @@ void ChangeAliases(const RestContext& context, const CallPtr& call) {
 }
 
 // Lists the aliases of `collection`, or of all collections if it is empty.
-void List(const RestContext& context, const CallPtr& call, const std::string& collection) {
+void SendAliasList(const RestContext& context, const CallPtr& call, const std::string& collection) {
   VECTRON_ASSIGN_OR_SEND(call, const gateway::RequestOptions options,
                          ParseCallOptions(*call, kTimeoutParam, context.default_timeout));
   using Entries = std::vector<gateway::AliasEntry>;
@@ -101,9 +101,11 @@ void AddAliasRoutes(const RestContext& context, Router* router) {
   const auto add = RouteAdder(context, router);
   add("POST", "/collections/aliases", RouteBody::kJson, ChangeAliases);
   add("GET", "/aliases", RouteBody::kNone,
-      [](const RestContext& context, const CallPtr& call) { List(context, call, ""); });
+      [](const RestContext& context, const CallPtr& call) { SendAliasList(context, call, ""); });
   add("GET", "/collections/{collection_name}/aliases", RouteBody::kNone,
-      [](const RestContext& context, const CallPtr& call) { List(context, call, call->param(0)); });
+      [](const RestContext& context, const CallPtr& call) {
+        SendAliasList(context, call, call->param(0));
+      });
 }
 
 }  // namespace vectron::api::rest

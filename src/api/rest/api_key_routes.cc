@@ -15,8 +15,8 @@
 #include "model/api_key.h"
 #include "model/payload/json_writer.h"
 
-// Routes for named API keys. Null is not accepted for any right, because a client that failed to
-// fill in a tenant must not receive a key for all tenants.
+// Routes for named API keys. JSON null is rejected in every permission field, because a client that
+// failed to fill in a tenant must not receive a key for all tenants.
 
 namespace vectron::api::rest {
 namespace {
@@ -24,9 +24,9 @@ namespace {
 Status ReadAccessLevel(JsonReader* json, Access* access) {
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
-  const std::optional<Access> known = AccessFromName(name);
-  if (!known.has_value()) return json->Error("expected 'none', 'read', 'write' or 'manage'");
-  *access = *known;
+  const std::optional<Access> parsed = AccessFromName(name);
+  if (!parsed.has_value()) return json->Error("expected 'none', 'read', 'write' or 'manage'");
+  *access = *parsed;
   return OkStatus();
 }
 

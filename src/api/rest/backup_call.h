@@ -24,18 +24,20 @@ struct BackupParams {
 using BackupHandler = void (*)(const RestContext&, const CallPtr&, const BackupParams&);
 
 // Adds a route that takes the query parameters in `allowed`. It requires manage access to the
-// cluster, because a target holds the data of any collection. `context` must outlive the router.
+// cluster, because a backup target can hold the data of any collection. `context` must outlive the
+// router.
 void AddBackupRoute(const RestContext& context, Router* router, std::string_view method,
                     std::string_view pattern, RouteBody body,
                     std::initializer_list<std::string> allowed, BackupHandler handler);
 
-// Runs `task` on `pool` and sends its error, if any. Otherwise the task must respond.
+// Runs `task` on `pool`. If the task returns an error, sends it as the response. A task that
+// returns OK must send the response itself.
 void RunBlocking(ThreadPool* pool, const CallPtr& call, std::function<Status()> task);
 
 using JobStarter = std::function<StatusOr<backup::JobInfo>(Callback<backup::JobInfo> done)>;
 
-// Starts a job and audits it. Calls `respond` with the finished job if `wait` is set, and with the
-// queued job otherwise. Sends an error instead if the job is rejected or fails.
+// Starts a job and records it in the audit log. Calls `respond` with the finished job if `wait` is
+// set, and with the queued job otherwise. Sends an error instead if the job is rejected or fails.
 void RunBackupJob(const CallPtr& call, bool wait, const JobStarter& start,
                   std::function<void(const backup::JobInfo&)> respond);
 

@@ -17,21 +17,24 @@ double Call::SecondsSinceReceived() const {
   return std::chrono::duration<double>(clock_->Now() - request().received_at).count();
 }
 
-void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
+void Call::Run(const MemoryCharge* report_memory, FairExecutor::Task step) {
   constexpr size_t kInlineBytesMax = 64 << 10;
-  // A projection that was expensive in the shard is expensive here, too.
+  // The work already used is an estimate of the encoding cost: a payload projection that was
+  // expensive in the shard is expensive here, too.
   constexpr uint64_t kInlineWorkMax = 2'000'000;
-  const Budget* budget = report == nullptr ? nullptr : report->budget();  // Null is unlimited.
-  const bool is_large_report = (report != nullptr && report->bytes() > kInlineBytesMax) ||
-                               (budget != nullptr && budget->work_used() > kInlineWorkMax);
+  // A null budget is unlimited.
+  const Budget* budget = report_memory == nullptr ? nullptr : report_memory->budget();
+  const bool is_large_report =
+      (report_memory != nullptr && report_memory->bytes() > kInlineBytesMax) ||
+      (budget != nullptr && budget->work_used() > kInlineWorkMax);
   const bool is_large_request =
       request().body.size() > kInlineBytesMax || request().decompressed_bytes_max > 0;
   if (!is_large_report && !is_large_request) return exchange_->Run(std::move(step));
   // The allocator keeps a freed report in the arena of the search thread, where the encoded
   // response cannot reuse it. Without trimming the heap, a burst of large responses would double
   // the resident memory.
-  constexpr size_t kTrimmedReportBytes = 16 << 20;
-  if (report != nullptr && report->bytes() > kTrimmedReportBytes) {
+  constexpr size_t kHeapTrimThresholdBytes = 16 << 20;
+  if (report_memory != nullptr && report_memory->bytes() > kHeapTrimThresholdBytes) {
     step = [encode = std::move(step)]() mutable {
       std::exchange(encode, nullptr)();
       ReleaseFreeHeap();
@@ -42,11 +45,11 @@ void Call::Run(const MemoryCharge* report, FairExecutor::Task step) {
 
 void Call::RunOnCodecThread(FairExecutor::Task step) {
   // The queue is unbounded, so this fails only after the server has stopped.
-  (void)codec_->TrySubmit(TenantOf(params_.empty() ? "" : params_.front()),
-                          [step = std::move(step)]() mutable {
-                            is_codec_thread = true;
-                            step();
-                          });
+  (void)codec_executor_->TrySubmit(TenantOf(params_.empty() ? "" : params_.front()),
+                                   [step = std::move(step)]() mutable {
+                                     is_codec_thread = true;
+                                     step();
+                                   });
 }
 
 void Call::SendOk(std::string result, std::string_view extra) {
@@ -62,17 +65,17 @@ void Call::Send(HttpResponse response) {
   headers_.clear();
   metrics_->Observe(response.status, SecondsSinceReceived());
   // For a smaller body, compression would add more latency than it saves on a fast network.
-  constexpr size_t kCompressedBytesMin = 32 << 10;
+  constexpr size_t kGzipBytesMin = 32 << 10;
   if (!request().accepts_gzip || response.streamed_bytes > 0 ||
-      response.body.size() < kCompressedBytesMin) {
+      response.body.size() < kGzipBytesMin) {
     return exchange_->Respond(std::move(response));
   }
   auto compress = [exchange = exchange_, response = std::move(response)]() mutable {
     GzipResponse(&response);
     exchange->Respond(std::move(response));
   };
-  // A large report is encoded on a codec thread. Its response must not wait in the queue again,
-  // where no memory limit covers it.
+  // A large report is encoded on a codec thread. In that case, compress immediately: if the
+  // response were queued again, it would hold memory that no limit accounts for.
   is_codec_thread ? compress() : RunOnCodecThread(std::move(compress));
 }
 

@@ -34,7 +34,7 @@ class Call {
         query_(std::move(query)),
         metrics_(metrics),
         clock_(clock),
-        codec_(std::move(codec)) {}
+        codec_executor_(std::move(codec)) {}
 
   const HttpRequest& request() const { return exchange_->request(); }
   HttpExchange& exchange() const { return *exchange_; }
@@ -48,9 +48,11 @@ class Call {
   const std::string& param(size_t index) const { return params_.at(index); }
   const QueryParams& query() const { return query_; }
 
-  // Runs one step of the handler on the connection's thread, or on a codec thread if the request or
-  // the `report` to encode (may be null) is large. The step is dropped if the server has stopped.
-  void Run(const MemoryCharge* report, FairExecutor::Task step);
+  // Runs one step of the handler on the connection's thread, or on a codec thread (the pool that
+  // decodes and encodes large bodies) if the request or the result to encode is large.
+  // `report_memory` tracks the size of that result and may be null. The step is dropped if the
+  // server has stopped.
+  void Run(const MemoryCharge* report_memory, FairExecutor::Task step);
 
   // `result` is JSON text. See MakeOkResponse for `extra`.
   void SendOk(std::string result, std::string_view extra = {});
@@ -59,8 +61,10 @@ class Call {
   void Send(HttpResponse response);
   // Adds a header to the response, whether it is a success or an error.
   void AddHeader(std::string name, std::string value);
-  // Holds the memory charge of the decoded request until the call is destroyed.
-  void HoldMemoryCharge(std::shared_ptr<MemoryCharge> memory) { decoded_ = std::move(memory); }
+  // Keeps the decoded request's memory accounted for until the call is destroyed.
+  void HoldMemoryCharge(std::shared_ptr<MemoryCharge> memory) {
+    decoded_memory_ = std::move(memory);
+  }
 
  private:
   double SecondsSinceReceived() const;
@@ -71,9 +75,9 @@ class Call {
   const QueryParams query_;
   RouteMetrics* const metrics_;
   const Clock* const clock_;
-  const std::shared_ptr<FairExecutor> codec_;
+  const std::shared_ptr<FairExecutor> codec_executor_;
   std::vector<std::pair<std::string, std::string>> headers_;
-  std::shared_ptr<MemoryCharge> decoded_;
+  std::shared_ptr<MemoryCharge> decoded_memory_;
 };
 
 using CallPtr = std::shared_ptr<Call>;

@@ -57,8 +57,8 @@ StatusOr<Consistency> ParseConsistency(std::string_view value) {
                            "linearizable, session, eventual, majority, quorum, all or a number");
 }
 
-Status Apply(QueryParam param, const std::string& name, const std::string& value,
-             TimePoint received_at, gateway::RequestOptions* options) {
+Status ApplyQueryParam(QueryParam param, const std::string& name, const std::string& value,
+                       TimePoint received_at, gateway::RequestOptions* options) {
   switch (param) {
     case QueryParam::kTimeout: {
       const auto seconds = ParseUint(value);
@@ -84,7 +84,8 @@ Status Apply(QueryParam param, const std::string& name, const std::string& value
     }
     case QueryParam::kForce:
     case QueryParam::kWait:
-      // Ignored: a response always waits until the write is committed by a majority and applied.
+      // Only validated here. Routes that use these flags read them with HasFlag. A write is always
+      // committed by a majority and applied before the response, regardless of `wait`.
       return ParseBool(name, value).status();
     case QueryParam::kOrdering:
       // Ignored: writes to a point are always totally ordered.
@@ -113,7 +114,8 @@ StatusOr<gateway::RequestOptions> ParseCallOptions(const Call& call,
       return InvalidArgument(fmt::format("parameter '{}' appears twice", name));
     }
     seen.push_back(*param);
-    VECTRON_RETURN_IF_ERROR(Apply(*param, name, value, call.request().received_at, &options));
+    VECTRON_RETURN_IF_ERROR(
+        ApplyQueryParam(*param, name, value, call.request().received_at, &options));
   }
   if (options.consistency == Consistency::kSession) {
     if (call.request().session_token.empty()) {
@@ -134,7 +136,8 @@ Deadline DeadlineOf(const Call& call, Duration default_timeout) {
   options.deadline = call.request().received_at + default_timeout;
   for (const auto& [name, value] : call.query()) {
     if (ParamFromName(name) != QueryParam::kTimeout) continue;
-    Apply(QueryParam::kTimeout, name, value, call.request().received_at, &options).IgnoreError();
+    ApplyQueryParam(QueryParam::kTimeout, name, value, call.request().received_at, &options)
+        .IgnoreError();
   }
   return options.deadline;
 }

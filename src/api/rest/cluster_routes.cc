@@ -19,7 +19,8 @@ void GetCluster(const RestContext& context, const CallPtr& call) {
                             }));
 }
 
-// Qdrant's parameters select details of its engine, so only `timeout` is read.
+// Ignores all query parameters except `timeout`, because the others select details of Qdrant's own
+// engine.
 void GetTelemetry(const RestContext& context, const CallPtr& call) {
   call->session()->ClusterStatus(
       DeadlineOf(*call, context.default_timeout),

@@ -89,7 +89,7 @@ void DropCollection(const RestContext& context, const CallPtr& call) {
 }
 
 // Creating and deleting a payload index use the same response format as writes.
-Callback<uint64_t> SendCompletedCallback(const CallPtr& call) {
+Callback<uint64_t> MakeCompletedCallback(const CallPtr& call) {
   return OnSuccess<uint64_t>(call,
                              [call](uint64_t map_version) { SendCompleted(call, map_version); });
 }
@@ -103,7 +103,7 @@ void CreateVectorName(const RestContext& context, const CallPtr& call) {
     return AddVector(std::move(vector), &settings->config);
   };
   gateway::ChangeSettings(call->session(), call->param(0), add, options.deadline,
-                          SendCompletedCallback(call));
+                          MakeCompletedCallback(call));
 }
 
 void DeleteVectorName(const RestContext& context, const CallPtr& call) {
@@ -114,7 +114,7 @@ void DeleteVectorName(const RestContext& context, const CallPtr& call) {
     return OkStatus();
   };
   gateway::ChangeSettings(call->session(), call->param(0), remove, options.deadline,
-                          SendCompletedCallback(call));
+                          MakeCompletedCallback(call));
 }
 
 void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
@@ -126,7 +126,7 @@ void CreateFieldIndex(const RestContext& context, const CallPtr& call) {
   gateway::CreatePayloadIndex(
       call->session(), {call->param(0), std::move(request.field), std::move(request.index)},
       HasFlag(*call, "wait") ? IndexWait::kUntilBuilt : IndexWait::kUntilCreated, options.deadline,
-      SendCompletedCallback(call));
+      MakeCompletedCallback(call));
 }
 
 void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {
@@ -134,7 +134,7 @@ void DeleteFieldIndex(const RestContext& context, const CallPtr& call) {
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   call->session()->ChangeCluster(
       cluster::SetPayloadIndex{call->param(0), call->param(1), std::nullopt}, options.deadline,
-      SendCompletedCallback(call));
+      MakeCompletedCallback(call));
 }
 
 void CollectionExists(const RestContext& context, const CallPtr& call) {

@@ -8,8 +8,9 @@
 #include "api/rest/console_files.h"
 #include "api/rest/rest_api.h"
 
-// Routes for the files of the web console (docs/adr/0063-web-console.md). They hold no data, and a
-// browser must load them before it can ask for an API key.
+// Routes for the files of the web console (docs/adr/0063-web-console.md). They need no
+// authentication: the files hold no user data, and a browser must load them before it can prompt
+// for an API key.
 
 namespace vectron::api::rest {
 namespace {
@@ -17,7 +18,7 @@ namespace {
 constexpr std::string_view kConsoleIndex = "index.html";
 
 // Inline styles are allowed because the component library and the editor create style elements.
-constexpr char kConsolePolicy[] =
+constexpr char kConsoleSecurityPolicy[] =
     "default-src 'none'; script-src 'self'; style-src 'self' 'unsafe-inline'; img-src 'self'; "
     "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 
@@ -33,12 +34,13 @@ const char* ConsoleMediaType(std::string_view name) {
 void SendConsoleFile(std::span<const ConsoleFile> files, std::string_view name, Call* call) {
   for (const ConsoleFile& file : files) {
     if (file.name != name) continue;
-    // The bundler puts a content hash in every name except those of the pages.
-    const char* caching = name.ends_with(".html") ? "no-cache" : "max-age=31536000, immutable";
+    // The bundler puts a content hash in every name except those of HTML files.
+    const char* cache_control =
+        name.ends_with(".html") ? "no-cache" : "max-age=31536000, immutable";
     return call->Send({.content_type = ConsoleMediaType(name),
                        .body = std::string(file.content),
-                       .headers = {{"Cache-Control", caching},
-                                   {"Content-Security-Policy", kConsolePolicy},
+                       .headers = {{"Cache-Control", cache_control},
+                                   {"Content-Security-Policy", kConsoleSecurityPolicy},
                                    {"Referrer-Policy", "no-referrer"},
                                    {"X-Content-Type-Options", "nosniff"}}});
   }

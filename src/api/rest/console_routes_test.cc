@@ -40,7 +40,7 @@ class MissingConsoleTest : public RestFixture {
   void SetUp() override { Start({.console_files = std::span<const ConsoleFile>()}); }
 };
 
-TEST_F(MissingConsoleTest, ExplainsWhyThereIsNoPage) {
+TEST_F(MissingConsoleTest, ReturnsNotFoundWithExplanation) {
   EXPECT_EQ(Error("GET", "/dashboard"), "404 this binary was built without the web console");
 }
 

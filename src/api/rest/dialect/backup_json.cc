@@ -11,13 +11,13 @@
 namespace vectron::api::rest {
 namespace {
 
-constexpr uint32_t kBackupCountMax = std::numeric_limits<uint32_t>::max();
+constexpr uint32_t kBackupFieldValueMax = std::numeric_limits<uint32_t>::max();
 
-std::string BackupTime(int64_t unix_ms, const char* format = "%Y-%m-%dT%H:%M:%E3SZ") {
+std::string FormatBackupTime(int64_t unix_ms, const char* format = "%Y-%m-%dT%H:%M:%E3SZ") {
   return absl::FormatTime(format, absl::FromUnixMillis(unix_ms), absl::UTCTimeZone());
 }
 
-const char* BackupJobKind(backup::JobKind kind) {
+const char* BackupJobKindName(backup::JobKind kind) {
   switch (kind) {
     case backup::JobKind::kCreate:
       return "create";
@@ -31,7 +31,7 @@ const char* BackupJobKind(backup::JobKind kind) {
   return "unknown";
 }
 
-const char* BackupJobState(backup::JobState state) {
+const char* BackupJobStateName(backup::JobState state) {
   switch (state) {
     case backup::JobState::kQueued:
       return "queued";
@@ -70,7 +70,7 @@ StatusOr<backup::CreateOptions> ParseCreateBackup(std::string_view body) {
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "name") return ReadBackupString(json, &options.backup.name);
     if (key == "label") return ReadBackupString(json, &options.label);
-    if (key == "keep") return ReadUint32(json, 0, kBackupCountMax, &options.keep_count);
+    if (key == "keep") return ReadUint32(json, 0, kBackupFieldValueMax, &options.keep_count);
     if (key != "collections") return json->UnknownField(key);
     if (json->TryNull()) return OkStatus();
     return json->ReadArray([&]() -> Status {
@@ -87,9 +87,10 @@ StatusOr<backup::RestoreOptions> ParseRestoreBackup(std::string_view body) {
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "collection") return ReadBackupString(json, &options.collection);
     if (key == "new_name") return ReadBackupString(json, &options.new_name);
-    if (key == "shard_number") return ReadUint32(json, 1, kBackupCountMax, &options.shard_count);
+    if (key == "shard_number")
+      return ReadUint32(json, 1, kBackupFieldValueMax, &options.shard_count);
     if (key == "replication_factor") {
-      return ReadUint32(json, 1, kBackupCountMax, &options.replication_factor);
+      return ReadUint32(json, 1, kBackupFieldValueMax, &options.replication_factor);
     }
     if (key == "replace") return json->TryNull() ? OkStatus() : json->ReadBool(&options.replace);
     return json->UnknownField(key);
@@ -97,8 +98,8 @@ StatusOr<backup::RestoreOptions> ParseRestoreBackup(std::string_view body) {
   return options;
 }
 
-StatusOr<RecoverSnapshot> ParseRecoverSnapshot(std::string_view body) {
-  RecoverSnapshot recover;
+StatusOr<RecoverSnapshotRequest> ParseRecoverSnapshot(std::string_view body) {
+  RecoverSnapshotRequest recover;
   std::string priority = "snapshot";
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "location") return json->ReadString(&recover.location);
@@ -121,12 +122,12 @@ Status CheckSnapshotPriority(std::string_view priority) {
 std::string WriteBackupJob(const backup::JobInfo& job) {
   std::string out;
   JsonWriter json(&out);
-  json.Begin('{').Key("id").Value(job.id).Key("kind").Value(BackupJobKind(job.kind));
+  json.Begin('{').Key("id").Value(job.id).Key("kind").Value(BackupJobKindName(job.kind));
   json.Key("target").Value(job.backup.target).Key("backup").Value(job.backup.name);
-  json.Key("state").Value(BackupJobState(job.state)).Key("phase").Value(job.phase);
+  json.Key("state").Value(BackupJobStateName(job.state)).Key("phase").Value(job.phase);
   WriteBackupError(job.error, &json);
-  if (job.started_at_ms != 0) json.Key("started_at").Value(BackupTime(job.started_at_ms));
-  if (job.finished_at_ms != 0) json.Key("finished_at").Value(BackupTime(job.finished_at_ms));
+  if (job.started_at_ms != 0) json.Key("started_at").Value(FormatBackupTime(job.started_at_ms));
+  if (job.finished_at_ms != 0) json.Key("finished_at").Value(FormatBackupTime(job.finished_at_ms));
   json.Key("total_bytes").Value(job.total_bytes).Key("done_bytes").Value(job.done_bytes);
   json.Key("reused_bytes").Value(job.reused_bytes);
   json.Key("total_shards").Value(job.total_shard_count);
@@ -142,7 +143,7 @@ std::string WriteBackupInfo(const backup::BackupInfo& info) {
   JsonWriter json(&out);
   json.Begin('{').Key("name").Value(info.backup.name).Key("target").Value(info.backup.target);
   WriteBackupError(info.error, &json);
-  if (info.error.ok()) json.Key("created_at").Value(BackupTime(info.created_at_ms));
+  if (info.error.ok()) json.Key("created_at").Value(FormatBackupTime(info.created_at_ms));
   json.Key("label").Value(info.label).Key("size_bytes").Value(info.size_bytes);
   json.Key("collections").Begin('[');
   for (const backup::BackupInfo::Collection& collection : info.collections) {
@@ -159,7 +160,9 @@ std::string WriteSnapshotDescription(const backup::SnapshotInfo& info) {
   JsonWriter json(&out);
   json.Begin('{').Key("name").Value(info.name).Key("size").Value(info.size_bytes);
   if (!info.checksum.empty()) json.Key("checksum").Value(info.checksum);
-  json.Key("creation_time").Value(BackupTime(info.created_at_ms, "%Y-%m-%dT%H:%M:%S")).End('}');
+  json.Key("creation_time")
+      .Value(FormatBackupTime(info.created_at_ms, "%Y-%m-%dT%H:%M:%S"))
+      .End('}');
   return out;
 }
 

@@ -15,12 +15,13 @@ namespace vectron::api::rest {
 StatusOr<backup::CreateOptions> ParseCreateBackup(std::string_view body);
 StatusOr<backup::RestoreOptions> ParseRestoreBackup(std::string_view body);
 
-struct RecoverSnapshot {
+struct RecoverSnapshotRequest {
   std::string location;
   std::string checksum;
 };
-StatusOr<RecoverSnapshot> ParseRecoverSnapshot(std::string_view body);
-// Only "snapshot" is supported: a recovery always replaces all replicas.
+StatusOr<RecoverSnapshotRequest> ParseRecoverSnapshot(std::string_view body);
+// Returns UNSUPPORTED unless `priority` is "snapshot", because a recovery always replaces all
+// replicas.
 Status CheckSnapshotPriority(std::string_view priority);
 
 std::string WriteBackupJob(const backup::JobInfo& job);
