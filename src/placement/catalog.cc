@@ -732,9 +732,9 @@ StatusOr<CommandResult> Apply(const RaiseFences& command, int64_t, Catalog* cata
   return CommandResult{0, catalog->map_version};
 }
 
-// Clears `pending_change_scope` on the collections whose fence matches. Returns whether any was
-// cleared.
-bool ClearChangingFlags(const FenceVersions& fences, Catalog* catalog) {
+// Clears `pending_change_scope` of each collection whose fence version equals its entry in
+// `fences`. Returns whether any collection had a pending change.
+bool ClearPendingChanges(const FenceVersions& fences, Catalog* catalog) {
   bool cleared = false;
   for (const auto& [name, version] : fences) {
     const auto found = catalog->collections.find(name);
@@ -746,7 +746,7 @@ bool ClearChangingFlags(const FenceVersions& fences, Catalog* catalog) {
 }
 
 StatusOr<CommandResult> Apply(const AbortChanges& command, int64_t, Catalog* catalog) {
-  if (ClearChangingFlags(command.fences, catalog)) ++catalog->map_version;
+  if (ClearPendingChanges(command.fences, catalog)) ++catalog->map_version;
   return CommandResult{0, catalog->map_version};
 }
 
@@ -793,7 +793,7 @@ StatusOr<CommandResult> ApplyCommand(const Command& command, Catalog* catalog) {
     return MakeError(Reason::kStaleEpoch,
                      "the fences required by the change are no longer the enforced ones");
   }
-  ClearChangingFlags(required_fences, &changed);
+  ClearPendingChanges(required_fences, &changed);
   for (const auto& [name, scope] : scopes) {
     // While placement is down, gateways may use a map in which the settings change is still
     // pending. Raise the fence again so that shards reject requests routed with that map.
