@@ -15,9 +15,9 @@ class RandomAccessFile;
 namespace vectron::storage {
 
 // One incremental pass over the table and blob files of a database, which verifies them against the
-// checksums recorded when they were written. This detects corruption in rarely read data before the
-// other replicas are also corrupt. The scrub uses direct I/O if the file system supports it, so
-// that it checks the disk instead of the page cache and does not evict hot pages.
+// checksums recorded when they were written. This detects corruption in rarely read data while
+// other replicas still have an intact copy. The scrub uses direct I/O if the file system supports
+// it, so that it checks the disk instead of the page cache and does not evict hot pages.
 //
 // Covers the files that were live when the scrub began. Newer files are left to the next scrub. Not
 // thread-safe.

@@ -125,15 +125,16 @@ TEST_F(FileScrubTest, ReportsOffsetOfCorruption) {
   // After the file header, each record has a 32-byte header, the key and the value.
   constexpr uint64_t kFileHeader = 30;
   const uint64_t record_bytes = 32 + KeyOf(0).size() + kVectorBytes;
-  const uint64_t third = kFileHeader + 2 * record_bytes;
-  FlipByte(blob.path, third + 500);
+  const uint64_t third_record_offset = kFileHeader + 2 * record_bytes;
+  FlipByte(blob.path, third_record_offset + 500);
   EXPECT_THAT(std::string(VerifyFiles(*database_).message()),
-              HasSubstr("in the value at offset " + std::to_string(third)));
-  FlipByte(blob.path, third + 500);
-  FlipByte(blob.path, third + 9);  // The value length.
-  EXPECT_THAT(std::string(VerifyFiles(*database_).message()),
-              HasSubstr("in the header of the value at offset " + std::to_string(third)));
-  FlipByte(blob.path, third + 9);
+              HasSubstr("in the value at offset " + std::to_string(third_record_offset)));
+  FlipByte(blob.path, third_record_offset + 500);
+  FlipByte(blob.path, third_record_offset + 9);  // The value length.
+  EXPECT_THAT(
+      std::string(VerifyFiles(*database_).message()),
+      HasSubstr("in the header of the value at offset " + std::to_string(third_record_offset)));
+  FlipByte(blob.path, third_record_offset + 9);
   for (const StoredFile& file : Files()) {
     if (file.is_blob) continue;
     FlipByte(file.path, 5);

@@ -11,9 +11,10 @@
 namespace vectron::storage {
 namespace {
 
-// The number of databases that can open before the shares are first reduced.
+// The budget is always divided into at least this many shares, so that opening the first few
+// databases does not change any limit.
 constexpr size_t kDatabasesMin = 8;
-// Open table readers use memory.
+// Upper bound on one database's max_open_files, because each open table reader uses memory.
 constexpr int kShareMax = 4096;
 
 void SetLimit(rocksdb::DB* database, int share) {
@@ -34,13 +35,13 @@ int OpenFileShares::ShareOf(size_t database_count) const {
 
 void OpenFileShares::SetShare(int share) {
   share_ = share;
-  for (rocksdb::DB* database : open_) SetLimit(database, share);
+  for (rocksdb::DB* database : open_databases_) SetLimit(database, share);
 }
 
 int OpenFileShares::Reserve() {
   MutexLock lock(mutex_);
-  ++count_;
-  const int share = ShareOf(count_);
+  ++database_count_;
+  const int share = ShareOf(database_count_);
   if (share < share_) SetShare(share);
   return share_;
 }
@@ -48,15 +49,15 @@ int OpenFileShares::Reserve() {
 void OpenFileShares::Add(rocksdb::DB* database, int share) {
   MutexLock lock(mutex_);
   if (share != share_) SetLimit(database, share_);
-  open_.push_back(database);
+  open_databases_.push_back(database);
 }
 
 void OpenFileShares::Remove(rocksdb::DB* database) {
   MutexLock lock(mutex_);
-  if (database != nullptr) std::erase(open_, database);
-  --count_;
+  if (database != nullptr) std::erase(open_databases_, database);
+  --database_count_;
   // Raise the shares with hysteresis, so that opening the next database does not reduce them again.
-  const int share = ShareOf(2 * count_);
+  const int share = ShareOf(2 * database_count_);
   if (share > share_) SetShare(share);
 }
 

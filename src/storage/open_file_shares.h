@@ -11,12 +11,13 @@ class DB;
 
 namespace vectron::storage {
 
-// Divides the process's budget of open files evenly among its databases. Keeping table and blob
-// files open matters, because opening one costs more than reading from it. Shares change only when
-// the number of databases doubles or halves, because every change is written to disk. Thread-safe.
+// Divides the process's budget of open files evenly among its databases. A database's share is its
+// RocksDB max_open_files option. Keeping table and blob files open matters, because opening one
+// costs more than reading from it. Shares change only when the number of databases doubles or
+// halves, because every change is written to disk. Thread-safe.
 class OpenFileShares {
  public:
-  // The minimum that RocksDB accepts.
+  // The lowest max_open_files that RocksDB accepts.
   static constexpr int kShareMin = 20;
 
   explicit OpenFileShares(int files_max) : files_max_(files_max) {}
@@ -35,9 +36,9 @@ class OpenFileShares {
 
   const int files_max_;
   Mutex mutex_;
-  size_t count_ ABSL_GUARDED_BY(mutex_) = 0;  // Includes databases that are being opened.
+  size_t database_count_ ABSL_GUARDED_BY(mutex_) = 0;  // Includes databases that are being opened.
   int share_ ABSL_GUARDED_BY(mutex_) = ShareOf(0);
-  std::vector<rocksdb::DB*> open_ ABSL_GUARDED_BY(mutex_);
+  std::vector<rocksdb::DB*> open_databases_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::storage

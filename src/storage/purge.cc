@@ -17,7 +17,7 @@ namespace {
 // Purges a family in three phases, each of which skips the files that it need not rewrite:
 //
 // 1. Merge all levels into the last, so that tombstones are compacted with the values they delete.
-// 2. Rewrite the tables that may still hold obsolete values, which a snapshot once protected.
+// 2. Rewrite the tables that may still hold obsolete values that a snapshot used to pin.
 // 3. Move the live values out of the blob files with garbage, as many files at a time as fit.
 //
 // Every step is a complete RocksDB compaction, so a purge that fails keeps the space that it freed.
@@ -32,7 +32,7 @@ class Purger {
   Status Run() {
     const uint64_t sequence = db_->GetLatestSequenceNumber();
     VECTRON_RETURN_IF_ERROR(SpareBytes(Files(), 0).status());
-    VECTRON_RETURN_IF_ERROR(Convert(db_->CompactRange(options_, family_, nullptr, nullptr)));
+    VECTRON_RETURN_IF_ERROR(ToStatus(db_->CompactRange(options_, family_, nullptr, nullptr)));
 
     // RocksDB zeroes the sequence number of an entry once no older version of its key can exist.
     options_.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForce;
@@ -47,12 +47,14 @@ class Purger {
     options_.blob_garbage_collection_policy = rocksdb::BlobGarbageCollectionPolicy::kForce;
     const rocksdb::ColumnFamilyMetaData initial = Files();
     if (initial.blob_files.empty()) return OkStatus();
-    // Garbage in later files comes from concurrent writes, and could keep this loop running.
+    // Ignore blob files created after this point. Their garbage comes from concurrent writes and
+    // could keep this loop running forever.
     const uint64_t newest = initial.blob_files.back().blob_file_number;
     for (uint64_t oldest = 0;;) {
       const rocksdb::ColumnFamilyMetaData files = Files();
       const std::vector<rocksdb::BlobMetaData>& blobs = files.blob_files;  // oldest first
-      // RocksDB can collect only the oldest files, so clean ones before a dirty one are moved too.
+      // RocksDB can collect only the oldest files, so files without garbage are also rewritten if
+      // they are older than a file with garbage.
       size_t count = 0;
       for (size_t i = 0; i < blobs.size() && blobs[i].blob_file_number <= newest; ++i) {
         if (blobs[i].garbage_blob_count > 0) count = i + 1;
@@ -75,8 +77,8 @@ class Purger {
       return blobs[i].total_blob_bytes - blobs[i].garbage_blob_bytes;
     };
     VECTRON_ASSIGN_OR_RETURN(const uint64_t spare_bytes, SpareBytes(files, live_bytes(0)));
-    // RocksDB takes the cutoff as a fraction of the files. Their number grows during the step, so
-    // it can move about twice as much as planned.
+    // RocksDB's age cutoff is a fraction of the number of blob files. That number grows during the
+    // step, so the compaction can rewrite about twice as many bytes as planned.
     uint64_t budget_bytes = spare_bytes / 3;
     size_t count = 1;
     while (count < count_max && live_bytes(count) <= budget_bytes)
@@ -102,7 +104,7 @@ class Purger {
         end = level.level == 0 ? begin + 1 : std::find_if_not(begin, tables.end(), should_rewrite);
         const rocksdb::Slice first(begin->smallestkey);
         const rocksdb::Slice last((end - 1)->largestkey);
-        VECTRON_RETURN_IF_ERROR(Convert(db_->CompactRange(options_, family_, &first, &last)));
+        VECTRON_RETURN_IF_ERROR(ToStatus(db_->CompactRange(options_, family_, &first, &last)));
       }
     }
     return OkStatus();
@@ -111,13 +113,13 @@ class Purger {
   // Returns the free space beyond what a step needs for its tables and `blob_bytes`, or DISK_FULL.
   StatusOr<uint64_t> SpareBytes(const rocksdb::ColumnFamilyMetaData& files,
                                 uint64_t blob_bytes) const {
-    // A compaction may exceed its limit by one table and the tables that it overlaps.
+    // A compaction may exceed kCompactionBytesMax by one table and the tables that it overlaps.
     const uint64_t table_bytes = std::min(files.size, 2 * kCompactionBytesMax);
     // Include a margin, because a compaction that runs out of space stops all writes to the
     // database.
     const uint64_t required_bytes = (table_bytes + blob_bytes) / 4 * 5;
     uint64_t free_bytes = 0;
-    VECTRON_RETURN_IF_ERROR(Convert(db_->GetEnv()->GetFreeSpace(db_->GetName(), &free_bytes)));
+    VECTRON_RETURN_IF_ERROR(ToStatus(db_->GetEnv()->GetFreeSpace(db_->GetName(), &free_bytes)));
     if (free_bytes >= required_bytes) return free_bytes - required_bytes;
     return MakeError(Reason::kDiskFull,
                      fmt::format("compacting {} needs {} free bytes, the disk has {}",
@@ -130,7 +132,7 @@ class Purger {
     return files;
   }
 
-  Status Convert(const rocksdb::Status& status) const {
+  Status ToStatus(const rocksdb::Status& status) const {
     return FromRocksStatus(status, db_->GetName());
   }
 

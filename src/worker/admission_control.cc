@@ -11,7 +11,8 @@
 namespace vectron::worker {
 namespace {
 
-constexpr double kDelayFrom = 0.5;
+// Inserts are delayed once Shard::IndexingBacklog reaches this value.
+constexpr double kThrottleBacklogMin = 0.5;
 
 Status Overloaded(std::string_view message, std::chrono::milliseconds retry_after) {
   return MakeError(Reason::kOverloaded, message,
@@ -54,12 +55,12 @@ void AdmissionControl::RefreshDiskSpace() {
 }
 
 StatusOr<Duration> AdmissionControl::DelayOf(double backlog, Deadline deadline) const {
-  if (backlog < kDelayFrom) return Duration::zero();
+  if (backlog < kThrottleBacklogMin) return Duration::zero();
   if (backlog >= 1) {
     return Overloaded("the shard has too many vectors that are not indexed yet",
                       2 * options_.delay_max);
   }
-  const double pressure = (backlog - kDelayFrom) / (1 - kDelayFrom);
+  const double pressure = (backlog - kThrottleBacklogMin) / (1 - kThrottleBacklogMin);
   const Duration delay = std::chrono::duration_cast<Duration>(options_.delay_max * pressure);
   if (deadline != kNoDeadline && clock_->Now() + delay >= deadline) {
     return Overloaded("writes to the shard are throttled while its vectors are indexed",

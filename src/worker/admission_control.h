@@ -14,9 +14,10 @@
 
 namespace vectron::worker {
 
-// Admission control for writes. It runs before a write is proposed, because a log entry can no
-// longer be rejected. Rejects writes while the disk is nearly full. Delays, and eventually rejects,
-// inserts while a shard has more unindexed vectors than searches can afford to scan. Thread-safe.
+// Admission control for writes. It runs before a write is proposed, because a write cannot be
+// rejected for lack of resources once it is in the Raft log. Rejects writes while the disk is
+// nearly full. Delays, and eventually rejects, inserts while a shard has more unindexed vectors
+// than searches can afford to scan. Thread-safe.
 class AdmissionControl {
  public:
   struct Options {
@@ -37,9 +38,9 @@ class AdmissionControl {
   // Returns DISK_FULL if there is not enough free space for this kind of write.
   Status CheckDiskSpace(DiskSpaceUse use) const { return disk_space_.Check(use); }
 
-  // Returns the delay for an insert, given the shard's Shard::IndexingBacklog. It is zero up to 0.5
-  // and then grows linearly to delay_max. Returns OVERLOADED from 1 on, or if the delay would
-  // exceed `deadline`.
+  // Returns the delay for an insert, given the shard's Shard::IndexingBacklog. The delay is zero up
+  // to a backlog of 0.5 and then grows linearly to delay_max. Returns OVERLOADED if the backlog is
+  // at least 1, or if the delay would exceed `deadline`.
   StatusOr<Duration> DelayOf(double backlog, Deadline deadline) const;
 
   // Runs `write` after `delay`, or drops it at shutdown. Returns OVERLOADED, without running it, if

@@ -13,8 +13,8 @@ namespace {
 
 constexpr std::chrono::seconds kCallTimeout{5};
 constexpr std::chrono::seconds kWatchTimeout{30};
-constexpr std::chrono::milliseconds kRetryMin{20};
-constexpr std::chrono::milliseconds kRetryMax{1000};
+constexpr std::chrono::milliseconds kRetryBackoffMin{20};
+constexpr std::chrono::milliseconds kRetryBackoffMax{1000};
 // Membership changes require a map that placement confirmed as current within this many heartbeats.
 constexpr int kFreshHeartbeats = 3;
 // Inspecting all replicas is expensive. While nothing changes, the poll interval is longer and
@@ -29,7 +29,7 @@ ClusterLink::ClusterLink(Options options, const Environment& environment)
     : options_(std::move(options)),
       environment_(environment),
       cluster_id_(options_.self.cluster_id),
-      registered_(MakeError(Reason::kUnavailable, "the worker is not registered yet")) {}
+      registration_status_(MakeError(Reason::kUnavailable, "the worker is not registered yet")) {}
 
 void ClusterLink::ScheduleAfter(Duration delay, void (ClusterLink::*step)()) {
   environment_.timers->RunAfter(delay, [weak = weak_from_this(), step] {
@@ -86,11 +86,11 @@ void ClusterLink::OnRegistered(const StatusOr<cluster::RegisterResponse>& respon
   // A temporary placement outage does not undo an earlier registration.
   if (status.ok() || !before.ok() || ReasonOf(status) == Reason::kInvalidArgument) {
     MutexLock lock(mutex_);
-    registered_ = status;
+    registration_status_ = status;
   }
   if (!status.ok()) {
     if (status != before) VECTRON_LOG_WARN("worker: registering: {}", status.ToString());
-    retry_delay_ = std::clamp(2 * retry_delay_, kRetryMin, kRetryMax);
+    retry_delay_ = std::clamp(2 * retry_delay_, kRetryBackoffMin, kRetryBackoffMax);
     return ScheduleAfter(retry_delay_, &ClusterLink::Register);
   }
   retry_delay_ = {};
@@ -103,7 +103,7 @@ void ClusterLink::OnRegistered(const StatusOr<cluster::RegisterResponse>& respon
 
 Status ClusterLink::RegistrationStatus() const {
   MutexLock lock(mutex_);
-  return registered_;
+  return registration_status_;
 }
 
 // Read the first map linearizably. A stale map might list replicas that have since been destroyed
@@ -112,7 +112,7 @@ void ClusterLink::FetchMap() {
   environment_.placement->GetMap(environment_.clock->Now() + kCallTimeout,
                                  OnTimerThread([](ClusterLink& self, const auto& map) {
                                    if (self.ApplyMap(map)) return self.WatchMap();
-                                   self.ScheduleAfter(kRetryMin, &ClusterLink::FetchMap);
+                                   self.ScheduleAfter(kRetryBackoffMin, &ClusterLink::FetchMap);
                                  }));
 }
 
@@ -122,7 +122,8 @@ void ClusterLink::WatchMap() {
       OnTimerThread([](ClusterLink& self, const auto& map) {
         // An unchanged map arrives only at the deadline, but an error may be immediate, so back
         // off.
-        const Duration delay = self.ApplyMap(map) || map.ok() ? Duration::zero() : kRetryMax / 4;
+        const Duration delay =
+            self.ApplyMap(map) || map.ok() ? Duration::zero() : kRetryBackoffMax / 4;
         self.ScheduleAfter(delay, &ClusterLink::WatchMap);
       }));
 }
@@ -163,9 +164,10 @@ void ClusterLink::ScheduleReplicaCheck() {
 void ClusterLink::CommitFence(const HostedShard& hosted) {
   if (hosted.shard->fence().version() >= hosted.info.fence.version()) return;
   const shard::DescriptionPtr description = hosted.shard->description();
-  if (description == nullptr || !fencing_.insert(hosted.info.id).second) return;
-  // Adding or removing a vector raises the fence. The vectors are sent even if they match the
-  // description, because the log may hold a change that this replica has not applied yet.
+  if (description == nullptr || !fences_in_flight_.insert(hosted.info.id).second) return;
+  // Adding or removing a named vector raises the fence. The collection's vector configs are sent
+  // even if they match the description, because the log may hold a change that this replica has not
+  // applied yet.
   const bool has_vector_changes =
       IsEnabled(feature::kVectorChanges, environment_.lifecycle->cluster_version());
   const std::vector<VectorConfig>* const vectors =
@@ -177,7 +179,7 @@ void ClusterLink::CommitFence(const HostedShard& hosted) {
        DiskSpaceUse::kEssential},
       environment_.clock->Now() + kCallTimeout,
       OnTimerThread([shard = hosted.info.id](ClusterLink& self, const auto& applied) {
-        self.fencing_.erase(shard);
+        self.fences_in_flight_.erase(shard);
         if (applied.ok()) self.ScheduleReplicaCheck();  // otherwise the next poll retries
       }));
 }
@@ -196,7 +198,7 @@ Duration ClusterLink::CheckReplicas() {
       environment_.reconciler->Reconcile(hosted, *status);
   }
   const size_t replica_count = summary.size();
-  const bool has_changes = summary != reported_ ||
+  const bool has_changes = summary != reported_replicas_ ||
                            environment_.lifecycle->map_version() != reported_map_version_ ||
                            DestroyedReplicas() != reported_destroyed_;
   const bool is_due = environment_.clock->Now() >= next_heartbeat_;
@@ -270,10 +272,10 @@ void ClusterLink::SendHeartbeat(std::map<ShardId, ReplicaSummary> summary) {
   }
   request.destroyed = DestroyedReplicas();
   reported_destroyed_ = request.destroyed;
-  reported_ = std::move(summary);
+  reported_replicas_ = std::move(summary);
   reported_map_version_ = request.map_version;
-  heartbeat_sent_ = environment_.clock->Now();
-  next_heartbeat_ = heartbeat_sent_ + options_.heartbeat;
+  heartbeat_sent_at_ = environment_.clock->Now();
+  next_heartbeat_ = heartbeat_sent_at_ + options_.heartbeat;
   environment_.placement->Heartbeat(std::move(request),
                                     [weak = weak_from_this()](const auto& response) {
                                       if (const auto self = weak.lock())
@@ -288,11 +290,12 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
     if (response.ok()) {
       if (self->has_unreported_changes_) self->ScheduleReplicaCheck();
       const uint64_t local_version = self->environment_.lifecycle->map_version();
-      const uint64_t before = std::exchange(self->newest_map_version_, response->map_version);
+      const uint64_t previous_newest_version =
+          std::exchange(self->newest_map_version_, response->map_version);
       if (response->map_version <= local_version) {
         self->map_is_fresh_until_ =
-            self->heartbeat_sent_ + kFreshHeartbeats * self->options_.heartbeat;
-      } else if (local_version != 0 && local_version < before) {
+            self->heartbeat_sent_at_ + kFreshHeartbeats * self->options_.heartbeat;
+      } else if (local_version != 0 && local_version < previous_newest_version) {
         // The watch is stale: its server may have been removed from the placement group.
         self->FetchMissedMap();
       }

@@ -28,8 +28,8 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   struct Options {
     // This node's identity. The cluster id may be empty; see WorkerOptions.
     cluster::RegisterRequest self;
-    std::chrono::milliseconds heartbeat{1000};
-    std::chrono::milliseconds poll{20};
+    std::chrono::milliseconds heartbeat{1000};  // Interval between periodic heartbeats.
+    std::chrono::milliseconds poll{20};         // Interval between replica checks, unless idle.
   };
   struct Environment {
     const Clock* clock = nullptr;
@@ -110,13 +110,13 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
   bool is_registering_ = false;
   bool is_check_queued_ = false;
   bool has_unreported_changes_ = false;  // A change was found while a heartbeat was in flight.
-  std::set<ShardId> fencing_;            // Shards with a fence proposal in flight.
+  std::set<ShardId> fences_in_flight_;   // Shards with a fence proposal in flight.
   uint64_t acked_generation_ = 0;        // The generation that placement has acknowledged.
-  std::map<ShardId, ReplicaSummary> reported_;
+  std::map<ShardId, ReplicaSummary> reported_replicas_;
   uint64_t reported_map_version_ = 0;
   std::vector<cluster::Tombstone> reported_destroyed_;
   TimePoint next_heartbeat_;
-  TimePoint heartbeat_sent_;
+  TimePoint heartbeat_sent_at_;
   uint64_t newest_map_version_ = 0;  // From the last heartbeat response.
   // The map is assumed to be current until this time. A stale map must not drive membership
   // changes.
@@ -125,7 +125,7 @@ class ClusterLink : public std::enable_shared_from_this<ClusterLink> {
 
   std::atomic<bool> heartbeat_in_flight_{false};
   mutable Mutex mutex_;
-  Status registered_ ABSL_GUARDED_BY(mutex_);
+  Status registration_status_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::worker

@@ -25,7 +25,7 @@ class ClusterTest : public testing::ClusterFixture {
 
   // Returns the node's point count, retrying while the replica is unavailable. Returns -1 on
   // failure.
-  int64_t PointsAt(NodeId node, ShardId shard) {
+  int64_t PointCountAt(NodeId node, ShardId shard) {
     StatusOr<uint64_t> count;
     WaitUntil([&] {
       count = Count(node, shard);
@@ -46,7 +46,7 @@ TEST_F(ClusterTest, AllReplicasSeeAcknowledgedWrites) {
   WaitSettled();
   for (int id = 1; id <= 20; ++id) {
     ASSERT_TRUE(Upsert(kShard, {MakePoint(static_cast<uint64_t>(id))}).ok());
-    for (const uint64_t node : {1, 2, 3}) EXPECT_EQ(PointsAt(NodeId(node), kShard), id);
+    for (const uint64_t node : {1, 2, 3}) EXPECT_EQ(PointCountAt(NodeId(node), kShard), id);
   }
 }
 
@@ -62,7 +62,7 @@ TEST_F(ClusterTest, NewLeaderIsElectedAfterLeaderCrash) {
     EXPECT_NE(LeaderOf(kShard), killed);
     Start(killed);
     WaitSettled();
-    EXPECT_EQ(PointsAt(killed, kShard), id);
+    EXPECT_EQ(PointCountAt(killed, kShard), id);
   }
 }
 
@@ -72,21 +72,22 @@ TEST_F(ClusterTest, CachedMapReopensReplicasButCreatesNone) {
   WaitSettled();
   ASSERT_TRUE(Upsert(kShard, {MakePoint(1)}).ok());
   placement_.SetDown(true);
-  const auto last = std::make_shared<const cluster::ClusterMap>(placement_.map());
+  const auto cached_map = std::make_shared<const cluster::ClusterMap>(placement_.map());
   const NodeId restarted(2);
   Kill(restarted);
   Start(restarted);
   EXPECT_FALSE(WorkerOf(restarted).ReadyOrBlocked().ok());
-  WorkerOf(restarted).Resume(last);
+  WorkerOf(restarted).Resume(cached_map);
   EXPECT_TRUE(WaitUntil([&] { return WorkerOf(restarted).ReadyOrBlocked().ok(); }));
   Kill(NodeId(3));
   ASSERT_TRUE(Upsert(kShard, {MakePoint(2)}).ok());
-  EXPECT_EQ(PointsAt(restarted, kShard), 2);
+  EXPECT_EQ(PointCountAt(restarted, kShard), 2);
 
-  // A replica that lost its data may have been removed since. It must not be recreated and vote.
+  // A replica that lost its data must not be recreated from the cached map: it may have been
+  // removed from its group since then, and must not vote.
   std::filesystem::remove_all(DirOf(NodeId(3)));
   Start(NodeId(3));
-  WorkerOf(NodeId(3)).Resume(last);
+  WorkerOf(NodeId(3)).Resume(cached_map);
   EXPECT_TRUE(WorkerOf(NodeId(3)).ReadyOrBlocked().ok());
   EXPECT_EQ(ReasonOf(Count(NodeId(3), kShard).status()), Reason::kUnavailable);
   EXPECT_FALSE(HasReplicaDir(NodeId(3), 103));
@@ -104,7 +105,7 @@ TEST_F(ClusterTest, ReplicasAreAddedAndRemovedToMatchMap) {
   placement_.AddReplica(kShard, ReplicaId(102), NodeId(2));
   placement_.AddReplica(kShard, ReplicaId(103), NodeId(3));
   WaitSettled();
-  for (const uint64_t node : {1, 2, 3}) EXPECT_EQ(PointsAt(NodeId(node), kShard), 50);
+  for (const uint64_t node : {1, 2, 3}) EXPECT_EQ(PointCountAt(NodeId(node), kShard), 50);
 
   // Move the initial replica to another node.
   placement_.AddReplica(kShard, ReplicaId(104), NodeId(4));
@@ -114,7 +115,7 @@ TEST_F(ClusterTest, ReplicasAreAddedAndRemovedToMatchMap) {
   EXPECT_TRUE(HasReplicaDir(NodeId(4), 104));
   EXPECT_EQ(ReasonOf(Count(NodeId(1), kShard).status()), Reason::kShardNotFound);
   ASSERT_TRUE(Upsert(kShard, {MakePoint(51)}).ok());
-  for (const uint64_t node : {2, 3, 4}) EXPECT_EQ(PointsAt(NodeId(node), kShard), 51);
+  for (const uint64_t node : {2, 3, 4}) EXPECT_EQ(PointCountAt(NodeId(node), kShard), 51);
   Kill(*LeaderOf(kShard));
   ASSERT_TRUE(Upsert(kShard, {MakePoint(52)}).ok());
 }

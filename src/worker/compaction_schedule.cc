@@ -6,16 +6,20 @@
 namespace vectron::worker {
 namespace {
 
-// Wait for a series of deletes to finish, but for at most kDelay.
+// An urgent compaction starts once the garbage has not grown for the quiet time, so that a series
+// of deletes can finish, but waits at most kBaseCompactionDelay. Other compactions wait at least
+// kBaseCompactionDelay.
 constexpr std::chrono::seconds kQuietTime{10};
 constexpr std::chrono::seconds kQuietTimeWhenFull{1};
-constexpr std::chrono::seconds kDelay{60};
-// Bounds the average write rate that a trickle of deletes causes, until the maximum delay applies.
+constexpr std::chrono::seconds kBaseCompactionDelay{60};
+// A non-urgent compaction waits for the store's size divided by this rate, up to `delay_max`. This
+// bounds the average disk write rate caused by occasional deletes.
 constexpr uint64_t kRewrittenBytesPerSecond = 1 << 20;
-// Smaller stores free too little space to be urgent.
-constexpr uint64_t kSmallStoreBytes = 4 << 20;
+// A compaction is urgent if memory is full, or if the store has at least kUrgentStoreBytesMin and a
+// garbage fraction of at least kUrgentGarbageFraction.
+constexpr uint64_t kUrgentStoreBytesMin = 4 << 20;
 
-constexpr double kLargeFraction = 0.2;
+constexpr double kUrgentGarbageFraction = 0.2;
 
 // Returns the garbage fraction of the vectors or of the store, whichever is larger.
 double GarbageFraction(const CompactionSchedule::ReplicaStats& replica) {
@@ -35,14 +39,14 @@ bool CompactionSchedule::IsDue(const ReplicaStats& replica, TimePoint now, Durat
   if (garbage_.empty()) return false;
   const Duration waited = now - first_seen_;
   if (waited >= delay_max) return true;
-  const bool has_high_garbage_ratio =
-      replica.store_bytes >= kSmallStoreBytes && GarbageFraction(replica) >= kLargeFraction;
+  const bool has_high_garbage_ratio = replica.store_bytes >= kUrgentStoreBytesMin &&
+                                      GarbageFraction(replica) >= kUrgentGarbageFraction;
   if (replica.is_memory_full || has_high_garbage_ratio) {
     const Duration quiet_time = replica.is_memory_full ? kQuietTimeWhenFull : kQuietTime;
-    return now - last_grown_ >= quiet_time || waited >= kDelay;
+    return now - last_grown_ >= quiet_time || waited >= kBaseCompactionDelay;
   }
   const std::chrono::seconds rewrite_time(replica.store_bytes / kRewrittenBytesPerSecond);
-  return waited >= kDelay && waited >= rewrite_time;
+  return waited >= kBaseCompactionDelay && waited >= rewrite_time;
 }
 
 }  // namespace vectron::worker

@@ -14,16 +14,17 @@
 namespace vectron::worker {
 namespace {
 
-// Replicas that are compacted within this time share one purge of the log.
-constexpr std::chrono::seconds kRunTime{10};
+// An automatic run keeps starting compactions for this long. They share one purge of the Raft log.
+constexpr std::chrono::seconds kAutomaticRunTimeMax{10};
 // After an automatic run, the thread pauses for as long as the run took, up to this limit, unless
 // memory is full.
 constexpr Duration kPauseMax = std::chrono::minutes(1);
 // Delays purging the log entries of destroyed groups, so that all shards of a dropped collection
 // share one purge.
 constexpr std::chrono::seconds kDiscardedEntriesPurgeDelay{10};
-// How long to wait for lagging replicas and snapshot transfers. The timeout for a requested
-// compaction exceeds the minute for which an interrupted transfer is kept.
+// How long a compaction waits for lagging replicas and snapshot transfers before the Raft log can
+// be truncated. The timeout for a client-requested compaction is longer than the one minute for
+// which an interrupted transfer is kept.
 constexpr std::chrono::seconds kAutomaticLogTimeout{10};
 constexpr std::chrono::seconds kRequestedLogTimeout{90};
 constexpr std::chrono::milliseconds kPollPeriod{50};
@@ -56,11 +57,11 @@ Compactor::Compactor(const Environment& environment, Duration delay_max)
       delay_max_(delay_max),
       completed_(CompactionCounter(environment.metrics, "completed")),
       failed_(CompactionCounter(environment.metrics, "failed")),
-      with_garbage_(prometheus::BuildGauge()
-                        .Name("vectron_worker_shards_with_garbage")
-                        .Help("Shard replicas that still hold deleted or overwritten data")
-                        .Register(*environment.metrics)
-                        .Add({})),
+      shards_with_garbage_(prometheus::BuildGauge()
+                               .Name("vectron_worker_shards_with_garbage")
+                               .Help("Shard replicas that still hold deleted or overwritten data")
+                               .Register(*environment.metrics)
+                               .Add({})),
       log_clean_at_(environment.clock->Now()),
       thread_({.name = "compactor", .queue_count_max = 64}) {}
 
@@ -122,7 +123,7 @@ void Compactor::Tick() {
     }
     has_work |= replica.due_since.has_value();
   }
-  with_garbage_.Set(static_cast<double>(replicas_.size()));
+  shards_with_garbage_.Set(static_cast<double>(replicas_.size()));
   const bool may_run = is_memory_full ? next_run_ != TimePoint::max() : now >= next_run_;
   if (has_work && may_run && TrySubmit([this] { RunDue(); })) {
     next_run_ = TimePoint::max();
@@ -146,7 +147,7 @@ std::optional<ShardId> Compactor::TakeDue() {
 void Compactor::RunDue() {
   const TimePoint begin = environment_.clock->Now();
   std::vector<std::unique_ptr<Job>> jobs;
-  while (!stopping_ && environment_.clock->Now() - begin < kRunTime) {
+  while (!stopping_ && environment_.clock->Now() - begin < kAutomaticRunTimeMax) {
     const std::optional<ShardId> shard = TakeDue();
     if (!shard) break;
     jobs.push_back(Begin(*shard, {}, kAutomaticLogTimeout));

@@ -65,7 +65,7 @@ class Compactor {
   const Duration delay_max_;
   prometheus::Counter& completed_;
   prometheus::Counter& failed_;
-  prometheus::Gauge& with_garbage_;
+  prometheus::Gauge& shards_with_garbage_;
   std::atomic<bool> stopping_{false};
 
   struct Replica {
