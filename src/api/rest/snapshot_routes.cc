@@ -229,7 +229,7 @@ void UploadSnapshot(const RestContext& context, const CallPtr& call, const Backu
 // as the name of a snapshot in the default target, so a download URL also works.
 void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
                          const BackupParams& params) {
-  VECTRON_ASSIGN_OR_SEND(call, const RecoverSnapshot recover,
+  VECTRON_ASSIGN_OR_SEND(call, const RecoverSnapshotRequest recover,
                          ParseRecoverSnapshot(call->request().body));
   ThreadPool* const pool = recover.checksum.empty() ? context.backup_pool : context.transfer_pool;
   RunBlocking(pool, call, [&context, call, params, recover]() -> Status {

@@ -18,7 +18,7 @@ namespace {
 using Group = cluster::ClusterStatus::Group;
 using Replica = cluster::ClusterStatus::Replica;
 
-std::string DateTime(int64_t wall_ms) {
+std::string FormatDateTime(int64_t wall_ms) {
   const auto seconds = static_cast<std::time_t>(wall_ms / 1000);
   return fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z", fmt::gmtime(seconds), wall_ms % 1000);
 }
@@ -30,7 +30,7 @@ const Replica* ReplicaOn(const Group& group, NodeId node) {
   return found == group.replicas.end() ? nullptr : &*found;
 }
 
-void WriteOptional(std::optional<NodeId> node, JsonWriter* json) {
+void WriteNodeIdOrNull(std::optional<NodeId> node, JsonWriter* json) {
   node.has_value() ? json->Value(node->value()) : json->Null();
 }
 
@@ -43,7 +43,7 @@ void WriteRaftInfo(const Group& placement, NodeId self, JsonWriter* json) {
   json->Key("raft_info").Begin('{').Key("term").Value(placement.term.value());
   json->Key("commit").Value(leader == nullptr ? 0 : leader->applied.value());
   json->Key("pending_operations").Value(0).Key("leader");
-  WriteOptional(placement.leader, json);
+  WriteNodeIdOrNull(placement.leader, json);
   json->Key("role");
   local == nullptr ? json->Null() : json->Value(local == leader ? "Leader" : "Follower");
   json->Key("is_voter")
@@ -94,7 +94,7 @@ std::string WriteTelemetry(const cluster::ClusterStatus& status, NodeId self,
   json.Begin('{').Key("id").Value(fmt::format("{}-{}", status.cluster_id, self.value()));
   json.Key("app").Begin('{').Key("name").Value("vectron").Key("version").Value(kQdrantApiVersion);
   json.Key("vectron_version").Value(VECTRON_VERSION);
-  json.Key("startup").Value(DateTime(started_at_ms)).End('}');
+  json.Key("startup").Value(FormatDateTime(started_at_ms)).End('}');
   json.Key("collections")
       .Begin('{')
       .Key("number_of_collections")
@@ -129,7 +129,7 @@ std::string WriteClusterInfo(const cluster::ClusterStatus& status, NodeId self, 
   json.Key("consensus_thread_status").Begin('{');
   if (status.placement_error.empty()) {
     json.Key("consensus_thread_status").Value("working");
-    json.Key("last_update").Value(DateTime(wall_ms)).End('}');
+    json.Key("last_update").Value(FormatDateTime(wall_ms)).End('}');
   } else {
     json.Key("consensus_thread_status").Value("stopped_with_err");
     json.Key("err").Value(status.placement_error).End('}');
@@ -167,8 +167,8 @@ StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& s
   return out;
 }
 
-// Looks `name` up in the status first, and resolves it as an alias only if that fails. Resolving
-// needs a quorum, and this request must work without one.
+// Looks `name` up in the cluster status first, and resolves it as an alias only if that fails.
+// Resolving an alias needs a quorum, and this request must work without one.
 void ReadCollectionClusterInfo(gateway::Gateway* gateway, std::string name, Deadline deadline,
                                Callback<std::string> done) {
   auto write = [gateway, name = std::move(name), deadline,

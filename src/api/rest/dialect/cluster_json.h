@@ -9,8 +9,8 @@
 #include "cluster/placement_api.h"
 #include "gateway/gateway.h"
 
-// Formats the cluster status in Qdrant's format. Peers are nodes, and the consensus state is that
-// of the placement group. `self` is the local node.
+// Formats the cluster status in Qdrant's format. Qdrant's peers correspond to nodes, and its
+// consensus state to the placement group's Raft state. `self` is the local node.
 
 namespace vectron::api::rest {
 
@@ -27,8 +27,8 @@ std::string WriteTelemetry(const cluster::ClusterStatus& status, NodeId self,
 StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& status, NodeId self,
                                                  std::string_view collection);
 
-// Reads the status and passes that result to `done`. `name` may be an alias. `gateway` must outlive
-// the call.
+// Fetches the cluster status and passes the output of WriteCollectionClusterInfo to `done`. `name`
+// may be an alias. `gateway` must outlive the call.
 void ReadCollectionClusterInfo(gateway::Gateway* gateway, std::string name, Deadline deadline,
                                Callback<std::string> done);
 

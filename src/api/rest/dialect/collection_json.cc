@@ -59,7 +59,7 @@ Status ReadDatatype(JsonReader* json, Datatype* datatype) {
   return OkStatus();
 }
 
-// {"comparator":"max_sim"}
+// Reads a "multivector_config": {"comparator":"max_sim"}.
 Status ReadComparator(JsonReader* json, VectorConfig* config) {
   if (json->TryNull()) return OkStatus();
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
@@ -74,9 +74,9 @@ Status ReadComparator(JsonReader* json, VectorConfig* config) {
 
 // Parses the settings of one vector member by member, so that it works for both the unnamed and the
 // named form.
-class VectorFields {
+class VectorSettingsParser {
  public:
-  explicit VectorFields(VectorSettings* vector) : vector_(vector) {}
+  explicit VectorSettingsParser(VectorSettings* vector) : vector_(vector) {}
 
   Status Read(JsonReader* json, std::string_view key) {
     if (key == "size") {
@@ -113,25 +113,26 @@ class VectorFields {
 
 // Returns true if `name`, the first member of "vectors", is a setting of the unnamed vector rather
 // than a vector name.
-bool IsSetting(JsonReader* json, std::string_view name) {
+bool IsUnnamedVectorSetting(JsonReader* json, std::string_view name) {
   return json->Peek() != JsonReader::Kind::kObject ||
          IsOneOf(name, {"hnsw_config", "quantization_config", "multivector_config"});
 }
 
-// {"size":..., "distance":...} or {NAME:{"size":..., "distance":...}, ...}.
+// Reads "vectors": {"size":..., "distance":...} or {NAME:{"size":..., "distance":...}, ...}.
 Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
   if (json->TryNull()) return OkStatus();
   vectors->reserve(kVectorNamesMax);  // `unnamed` keeps a pointer into `vectors`.
-  std::optional<VectorFields> unnamed;
+  std::optional<VectorSettingsParser> unnamed;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view name) -> Status {
-    if (vectors->empty() && IsSetting(json, name)) unnamed.emplace(&vectors->emplace_back());
+    if (vectors->empty() && IsUnnamedVectorSetting(json, name))
+      unnamed.emplace(&vectors->emplace_back());
     if (unnamed.has_value()) return unnamed->Read(json, name);
     if (vectors->size() >= kVectorNamesMax) {
       return json->Error(fmt::format("more than {} vectors", kVectorNamesMax));
     }
     VectorSettings& vector = vectors->emplace_back();
     vector.config.name = name;
-    VectorFields fields(&vector);
+    VectorSettingsParser fields(&vector);
     VECTRON_RETURN_IF_ERROR(
         json->ReadObject([&](std::string_view key) { return fields.Read(json, key); }));
     return fields.Finish(json);
@@ -139,7 +140,7 @@ Status ReadVectors(JsonReader* json, std::vector<VectorSettings>* vectors) {
   return unnamed.has_value() ? unnamed->Finish(json) : OkStatus();
 }
 
-// {NAME:{"modifier":"idf"}, ...}.
+// Reads "sparse_vectors": {NAME:{"modifier":"idf"}, ...}.
 Status ReadSparseVectors(JsonReader* json, std::vector<VectorConfig>* vectors) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view name) -> Status {
@@ -152,13 +153,14 @@ Status ReadSparseVectors(JsonReader* json, std::vector<VectorConfig>* vectors) {
     config.metric = Metric::kDot;
     config.kind = VectorKind::kSparse;
     std::optional<bool> idf_weighting;
-    VECTRON_RETURN_IF_ERROR(ReadSparseVector(json, &idf_weighting));
+    VECTRON_RETURN_IF_ERROR(ReadSparseVectorParams(json, &idf_weighting));
     config.idf_weighting = idf_weighting.value_or(false);
     return OkStatus();
   });
 }
 
-// {"modifier":"idf", "datatype":"float32"}. Sparse values are always stored as 32-bit floats.
+// Reads the settings of a sparse vector that is added to an existing collection: {"modifier":"idf",
+// "datatype":"float32"}. Sparse values are always stored as 32-bit floats.
 Status ReadNewSparseVector(JsonReader* json, VectorConfig* config) {
   config->metric = Metric::kDot;
   config->kind = VectorKind::kSparse;
@@ -237,7 +239,8 @@ void WriteQuantization(Quantization quantization, JsonWriter* json) {
     json->Null();
     return;
   }
-  // The stored tuning hint, which has the client's original setting, usually overrides this.
+  // This output is usually replaced by the stored tuning hint, which has the client's original
+  // setting.
   if (quantization == Quantization::kRabitq4) {
     json->Raw(R"({"product":{"compression":"x8"}})");
     return;
@@ -292,7 +295,7 @@ void WriteVectorWithHints(const VectorConfig& vector, const VectorConfig& common
 // those from the most common values among the dense vectors, or returns defaults if there are none.
 VectorConfig CommonSettings(const CollectionConfig& config) {
   VectorConfig common;
-  const auto choose = [&](auto member_of) {
+  const auto use_most_common = [&](auto member_of) {
     ptrdiff_t best_count = 0;
     for (const VectorConfig& vector : config.vectors) {
       if (vector.is_sparse()) continue;
@@ -305,10 +308,10 @@ VectorConfig CommonSettings(const CollectionConfig& config) {
       member_of(common) = member_of(vector);
     }
   };
-  choose([](auto& vector) -> auto& { return vector.hnsw.m; });
-  choose([](auto& vector) -> auto& { return vector.hnsw.ef_construction; });
-  choose([](auto& vector) -> auto& { return vector.hnsw.ef_search; });
-  choose([](auto& vector) -> auto& { return vector.quantization; });
+  use_most_common([](auto& vector) -> auto& { return vector.hnsw.m; });
+  use_most_common([](auto& vector) -> auto& { return vector.hnsw.ef_construction; });
+  use_most_common([](auto& vector) -> auto& { return vector.hnsw.ef_search; });
+  use_most_common([](auto& vector) -> auto& { return vector.quantization; });
   // A per-vector null means "inherit", so "no quantization" can be shown only for the collection.
   for (const VectorConfig& vector : config.vectors) {
     if (!vector.is_sparse() && vector.quantization == Quantization::kNone) {
@@ -372,7 +375,8 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
   json->Key("wal_config").Raw(R"({"wal_capacity_mb":1,"wal_segments_ahead":0})");
   WriteQuantization(common.quantization, json);
   // Clients require a null quantization_config here, but in a create request null selects the
-  // default. The extra member lets this config be reused to create a collection.
+  // default. The extra "quantization" member keeps quantization disabled if this config is reused
+  // to create a collection.
   if (common.quantization == Quantization::kNone) json->Key("quantization").Value("Disabled");
   const cluster::CollectionAttributes& attributes = report.info.attributes;
   if (!attributes.strict_mode.empty()) json->Key("strict_mode_config").Raw(attributes.strict_mode);
@@ -380,10 +384,11 @@ void WriteConfigMembers(const gateway::CollectionReport& report, const TuningHin
   json->End('}');
 }
 
-// Hides a stored quantization hint that does not match the actual quantization. A later request may
-// have changed it, and earlier releases used 8-bit codes for every kind.
-void HideStaleQuantization(const CollectionConfig& config, TuningHints* hints) {
-  const auto hide_unless = [hints](const std::string& path, Quantization actual) {
+// Hides a stored quantization hint that does not match the actual quantization. They can differ if
+// a later request changed the quantization, or because earlier releases used 8-bit codes for every
+// requested kind.
+void HideStaleQuantizationHints(const CollectionConfig& config, TuningHints* hints) {
+  const auto hide_unless_matches = [hints](const std::string& path, Quantization actual) {
     JsonReader json(hints->Get(path));
     IndexSettings requested;
     const bool matches =
@@ -394,10 +399,10 @@ void HideStaleQuantization(const CollectionConfig& config, TuningHints* hints) {
   const Quantization common = CommonSettings(config).quantization;
   for (const VectorConfig& vector : config.vectors) {
     if (vector.is_sparse()) continue;
-    const bool has_own =
-        hide_unless("vectors/" + vector.name + "/quantization_config", vector.quantization);
-    if (!has_own && vector.quantization == common)
-      hide_unless("config/quantization_config", common);
+    const bool has_vector_hint =
+        hide_unless_matches("vectors/" + vector.name + "/quantization_config", vector.quantization);
+    if (!has_vector_hint && vector.quantization == common)
+      hide_unless_matches("config/quantization_config", common);
   }
 }
 
@@ -407,7 +412,7 @@ void WriteConfig(const gateway::CollectionReport& report, JsonWriter* json) {
     if (vector.on_disk) hints.Hide("vectors/" + vector.name + "/on_disk");
     if (vector.datatype != Datatype::kFloat32) hints.Hide("vectors/" + vector.name + "/datatype");
   }
-  HideStaleQuantization(report.info.config, &hints);
+  HideStaleQuantizationHints(report.info.config, &hints);
   std::string config;
   JsonWriter writer(&config);
   WriteConfigMembers(report, hints, &writer);
@@ -458,7 +463,7 @@ StatusOr<VectorConfig> ParseCreateVector(std::string name, std::string_view body
     if (key == "sparse") return ReadNewSparseVector(json, &vector.config);
     vector.config.hnsw = common.hnsw;
     vector.config.quantization = common.quantization;
-    VectorFields fields(&vector);
+    VectorSettingsParser fields(&vector);
     VECTRON_RETURN_IF_ERROR(
         json->ReadObject([&](std::string_view field) { return fields.Read(json, field); }));
     return fields.Finish(json);

@@ -9,7 +9,8 @@
 namespace vectron::api::rest {
 namespace {
 
-// Deadlines and cancellation are checked at the same points as the work limit, so this covers them.
+// Deadlines and cancellation are checked at the same points as the work limit, so this test covers
+// them too.
 TEST(DecodeBudgetTest, StopsParsingLargeBodyEarly) {
   std::string numbers = "0";
   for (int i = 0; i < 200'000; ++i) numbers += ",0";
@@ -19,14 +20,15 @@ TEST(DecodeBudgetTest, StopsParsingLargeBodyEarly) {
            R"({"params":{"acorn":[)" + numbers + "]}}",
            R"({"query":{"model":"qdrant/bm25","text":")" + text + R"("}})",
        }) {
-    const auto work_with = [&body](uint64_t work_max, Reason expected) {
+    const auto work_used_with_limit = [&body](uint64_t work_max, Reason expected) {
       const auto memory = gateway::MakeDecodeCharge({.work_max = work_max}, kNoDeadline, nullptr);
       const gateway::DecodeScope scope(memory.get());
       EXPECT_EQ(ReasonOf(ParseQuery(body).status()), expected);
       return memory->budget()->work_used();
     };
-    const uint64_t total_work = work_with(UINT64_MAX, Reason::kNone);
-    EXPECT_LT(work_with(1'000, Reason::kLimitExceeded), total_work / 4) << body.substr(0, 30);
+    const uint64_t total_work = work_used_with_limit(UINT64_MAX, Reason::kNone);
+    EXPECT_LT(work_used_with_limit(1'000, Reason::kLimitExceeded), total_work / 4)
+        << body.substr(0, 30);
   }
 }
 

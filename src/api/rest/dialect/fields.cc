@@ -17,7 +17,8 @@
 namespace vectron::api::rest {
 namespace {
 
-// Selector paths are processed again for each payload in a response.
+// The number of with_payload paths is limited because they are applied to each payload in a
+// response.
 constexpr size_t kSelectedPathsMax = 1'000;
 
 template <typename T>
@@ -219,7 +220,8 @@ Status ReadFilter(JsonReader* json, FilterRef* filter) {
   VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
   StatusOr<FilterRef> parsed = gateway::DecodeFilterJson(raw, FilterSyntax::kFilter);
   if (!parsed.ok()) {
-    // An invalid filter with details is a validation error (422) rather than a syntax error.
+    // An INVALID_ARGUMENT status that carries error details is reported as a validation error (HTTP
+    // 422) rather than a syntax error.
     return ReasonOf(parsed.status()) != Reason::kInvalidArgument ||
                    DetailsOf(parsed.status()).empty()
                ? parsed.status()
@@ -229,9 +231,9 @@ Status ReadFilter(JsonReader* json, FilterRef* filter) {
   return OkStatus();
 }
 
-Status RejectUnlessNull(JsonReader* json, std::string_view message) {
+Status RejectUnlessNull(JsonReader* json, std::string_view message_prefix) {
   if (json->TryNull()) return OkStatus();
-  return json->Unsupported(fmt::format("{} not supported", message));
+  return json->Unsupported(fmt::format("{} not supported", message_prefix));
 }
 
 Status SkipIgnoredValue(JsonReader* json) {

@@ -56,14 +56,14 @@ struct VectorSelector {
   static VectorSelector All() { return {true, {}}; }
 };
 
-// with_payload: true, [path ...], {"include":[...]} or {"exclude":[...]}.
+// Reads "with_payload": a boolean, [path ...], {"include":[...]} or {"exclude":[...]}.
 Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector);
-// with_vector: true or [name ...].
+// Reads "with_vector": a boolean or [name ...].
 Status ReadVectorSelector(JsonReader* json, VectorSelector* selector);
 Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors);
 // Returns LIMIT_EXCEEDED if `selector` has too many paths.
 Status CheckSelectorPathCount(const PayloadSelector& selector);
-// Applies `selector` to `payload`, which is "" if the point has none.
+// Applies `selector` to `payload`. Pass "" for a point that has no payload.
 StatusOr<std::string> SelectPayload(const std::string& payload, const PayloadSelector& selector);
 
 // Parses a payload path. A string without '.', '[', ']' or '"' is a top-level key, regardless of
@@ -74,9 +74,9 @@ Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths);
 
 // Reads and validates a filter. It is empty for null or an object without conditions.
 Status ReadFilter(JsonReader* json, FilterRef* filter);
-// Reads a member that is unsupported unless it is null. The error is `message` followed by " not
-// supported".
-Status RejectUnlessNull(JsonReader* json, std::string_view message);
+// Reads a member that is unsupported unless it is null. The error message is `message_prefix`
+// followed by " not supported".
+Status RejectUnlessNull(JsonReader* json, std::string_view message_prefix);
 inline Status ReadShardKey(JsonReader* json) { return RejectUnlessNull(json, "shard keys are"); }
 // Skips a member that is accepted but has no effect. Its JSON syntax is still validated.
 Status SkipIgnoredValue(JsonReader* json);

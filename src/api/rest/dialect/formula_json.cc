@@ -21,7 +21,8 @@ namespace {
 using Op = gateway::Expression::Op;
 using Value = simdjson::dom::element;
 
-constexpr std::array<std::pair<std::string_view, Op>, 8> kListOps = {{
+// Operations whose JSON value is just their operand, or an array of operands.
+constexpr std::array<std::pair<std::string_view, Op>, 8> kSimpleOps = {{
     {"sum", Op::kSum},
     {"mult", Op::kProduct},
     {"neg", Op::kNegation},
@@ -117,7 +118,7 @@ class FormulaParser {
   // Sets `is_known` to false if `key` is not an operation.
   Status ReadOperation(std::string_view key, Value value, size_t depth, gateway::Expression* term,
                        bool* is_known) {
-    if (const Op* op = FindOp(kListOps, key); op != nullptr) {
+    if (const Op* op = FindOp(kSimpleOps, key); op != nullptr) {
       term->op = *op;
       return ReadOperands(value, depth, term);
     }
@@ -127,7 +128,7 @@ class FormulaParser {
     }
     if (key == "div" || key == "pow") {
       term->op = key == "div" ? Op::kQuotient : Op::kPower;
-      return ReadPair(value, depth, term);
+      return ReadBinaryOp(value, depth, term);
     }
     if (key == "datetime_key") {
       term->op = Op::kTimeField;
@@ -152,7 +153,7 @@ class FormulaParser {
     return OkStatus();
   }
 
-  Status ReadPair(Value value, size_t depth, gateway::Expression* term) {
+  Status ReadBinaryOp(Value value, size_t depth, gateway::Expression* term) {
     const bool is_quotient = term->op == Op::kQuotient;
     const char* const names[] = {is_quotient ? "left" : "base", is_quotient ? "right" : "exponent"};
     VECTRON_ASSIGN_OR_RETURN(const simdjson::dom::object object,

@@ -10,10 +10,10 @@
 
 namespace vectron::api::rest {
 
-// Checks the limits on a formula's size and charges its next term. `term_count` includes that term,
-// and the root has `depth` 1.
+// Checks the limits on a formula's size and charges the memory of its next term to the decode
+// budget. `term_count` includes that term, and the root has `depth` 1.
 Status ChargeFormulaTerm(size_t term_count, size_t depth);
-// `name` is a field path, "$score" or "$score[N]".
+// Makes `term` a reference to the variable `name`, which is a field path, "$score" or "$score[N]".
 Status SetFormulaVariable(std::string_view name, gateway::Expression* term);
 // Makes `term` a constant: the datetime `text`, in seconds since the Unix epoch.
 Status SetFormulaTime(std::string_view text, gateway::Expression* term);

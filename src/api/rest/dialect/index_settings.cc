@@ -35,13 +35,14 @@ Status ReadScalarQuantization(JsonReader* json) {
   return has_type ? OkStatus() : json->Error("'type' is missing");
 }
 
-// Reads product, binary or turbo quantization, and selects the nearest number of bits per
-// dimension. A tie goes to the wider code. The other options are tuning hints.
-Status ReadOtherQuantization(JsonReader* json, std::string_view kind, Quantization* selected) {
+// Reads product, binary or turbo quantization, and selects the supported quantization with the
+// nearest number of bits per dimension. On a tie, it selects the one with more bits. The other
+// options are tuning hints.
+Status ReadNonScalarQuantization(JsonReader* json, std::string_view kind, Quantization* selected) {
   using enum Quantization;
   using Widths = std::initializer_list<std::pair<std::string_view, Quantization>>;
   *selected = kind == "binary" ? kRabitq1 : kRabitq4;
-  bool is_complete = kind != "product";
+  bool has_required_members = kind != "product";
   const auto read_width = [&](Widths widths) -> Status {
     std::string text;
     VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
@@ -56,7 +57,7 @@ Status ReadOtherQuantization(JsonReader* json, std::string_view kind, Quantizati
   };
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (kind == "product" && key == "compression") {
-      is_complete = true;
+      has_required_members = true;
       return read_width({{"x4", kSq8},
                          {"x8", kRabitq4},
                          {"x16", kRabitq2},
@@ -69,10 +70,12 @@ Status ReadOtherQuantization(JsonReader* json, std::string_view kind, Quantizati
           {{"one_bit", kRabitq1}, {"one_and_half_bits", kRabitq2}, {"two_bits", kRabitq2}});
     }
     if (kind == "binary" && key == "query_encoding") {
-      // Queries always have 8 bits.
-      const Quantization same = *selected;
-      return read_width(
-          {{"default", same}, {"binary", same}, {"scalar4bits", same}, {"scalar8bits", same}});
+      // Only validated: queries are always quantized to 8 bits per dimension.
+      const Quantization unchanged = *selected;
+      return read_width({{"default", unchanged},
+                         {"binary", unchanged},
+                         {"scalar4bits", unchanged},
+                         {"scalar8bits", unchanged}});
     }
     if (kind == "turbo" && key == "bits") {
       return read_width({{"bits1", kRabitq1},
@@ -84,7 +87,7 @@ Status ReadOtherQuantization(JsonReader* json, std::string_view kind, Quantizati
     return IsOneOf(key, {"always_ram", "memory"}) ? SkipIgnoredValue(json)
                                                   : json->UnknownField(key);
   }));
-  return is_complete ? OkStatus() : json->Error("'compression' is missing");
+  return has_required_members ? OkStatus() : json->Error("'compression' is missing");
 }
 
 // Ignores all members, except that it rejects the datatypes that Qdrant also rejects.
@@ -107,7 +110,8 @@ Status ReadHnswConfig(JsonReader* json, IndexSettings* index) {
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "m") {
       VECTRON_RETURN_IF_ERROR(ReadOptionalUint(json, 0, &index->m));
-      // With 0, Qdrant builds only per-tenant graphs. Vectron's one graph serves those searches.
+      // With m=0, Qdrant builds only per-tenant graphs. Vectron serves per-tenant searches from its
+      // single graph, so it treats 0 as unset.
       if (index->m == 0u) index->m.reset();
       if (index->m.has_value()) index->m = std::clamp(*index->m, kHnswMMin, kHnswMMax);
       return OkStatus();
@@ -140,7 +144,7 @@ Status ReadQuantization(JsonReader* json, IndexSettings* index) {
       return ReadScalarQuantization(json);
     }
     if (IsOneOf(key, {"product", "binary", "turbo"})) {
-      return ReadOtherQuantization(json, key, &index->quantization.emplace());
+      return ReadNonScalarQuantization(json, key, &index->quantization.emplace());
     }
     return json->UnknownField(key);
   }));
@@ -148,7 +152,7 @@ Status ReadQuantization(JsonReader* json, IndexSettings* index) {
                                          : json->Error("expected scalar, product, binary or turbo");
 }
 
-Status ReadSparseVector(JsonReader* json, std::optional<bool>* idf_weighting) {
+Status ReadSparseVectorParams(JsonReader* json, std::optional<bool>* idf_weighting) {
   if (json->TryNull()) return OkStatus();
   return json->ReadObject([&](std::string_view key) -> Status {
     if (key == "index") return ReadSparseIndex(json);

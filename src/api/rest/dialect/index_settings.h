@@ -36,11 +36,11 @@ inline bool IsOneOf(std::string_view key, std::initializer_list<std::string_view
 // Reads "hnsw_config". Null, and an `m` of 0, leave a setting unchanged. Values outside
 // Vectron's limits are clamped.
 Status ReadHnswConfig(JsonReader* json, IndexSettings* index);
-// Reads {"scalar":{"type":"int8"}}, or "Disabled", which selects 32-bit floats and which Qdrant
-// accepts in updates. Null keeps the default. Qdrant's other quantization kinds map to the nearest
+// Reads {"scalar":{"type":"int8"}}, or "Disabled", which selects 32-bit floats (Qdrant accepts this
+// value in updates). Null keeps the default. Qdrant's other quantization kinds map to the nearest
 // number of bits per dimension.
 Status ReadQuantization(JsonReader* json, IndexSettings* index);
 // Reads {"modifier":"idf"}. Leaves `idf_weighting` unchanged if there is no modifier.
-Status ReadSparseVector(JsonReader* json, std::optional<bool>* idf_weighting);
+Status ReadSparseVectorParams(JsonReader* json, std::optional<bool>* idf_weighting);
 
 }  // namespace vectron::api::rest

@@ -16,7 +16,7 @@ namespace {
 
 // Maximum nesting depth of a request: that of a payload plus the enclosing levels.
 constexpr size_t kDepthMax = kPayloadDepthMax + 16;
-// Maximum number of members in a visited object. No request schema has this many.
+// Maximum number of members in an object read by ReadObject. No request schema has this many.
 constexpr size_t kMembersMax = 64;
 
 bool IsDigit(char c) { return c >= '0' && c <= '9'; }
@@ -239,8 +239,8 @@ Status JsonReader::ReadRaw(std::string_view* value) {
     VECTRON_RETURN_IF_ERROR(CheckBudget());  // Locating the error would scan the value again.
     const std::string outer = CurrentPath();
     const std::string inner = JsonPathTo(text_.substr(begin), scanner_.offset() - begin);
-    const bool dot = !outer.empty() && !inner.empty() && inner[0] != '[';
-    const std::string where = outer + (dot ? "." : "") + inner;
+    const bool needs_dot = !outer.empty() && !inner.empty() && inner[0] != '[';
+    const std::string where = outer + (needs_dot ? "." : "") + inner;
     return where.empty() ? status : Annotate(status, where);
   }
   *value = text_.substr(begin, scanner_.offset() - begin);

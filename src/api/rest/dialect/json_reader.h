@@ -30,7 +30,7 @@ class JsonReader {
   enum class Kind { kObject, kArray, kString, kNumber, kBool, kNull, kNone };
   // Returns the type of the next value based on its first byte, or kNone if no value starts here.
   Kind Peek();
-  // Consumes the next value and returns true if it is null.
+  // If the next value is null, consumes it and returns true. Otherwise leaves it unread.
   bool TryNull();
   Status ReadBool(bool* value);
   Status ReadUint(uint64_t* value);
@@ -46,10 +46,10 @@ class JsonReader {
   // concatenates them and sets `count` to the number of arrays.
   Status ReadFloatArrays(std::vector<float>* values, uint32_t* count);
 
-  // Calls `visit`(key) for each member. It must read the value and return a Status.
+  // Calls `visit`(key) for each member. `visit` must read the value and return a Status.
   template <typename Visit>
   Status ReadObject(Visit visit);
-  // Calls `visit`() for each element. It must read the element and return a Status.
+  // Calls `visit`() for each element. `visit` must read the element and return a Status.
   template <typename Visit>
   Status ReadArray(Visit visit);
 

@@ -9,7 +9,7 @@
 namespace vectron::api::rest {
 namespace {
 
-Status ReadStart(JsonReader* json, std::optional<OrderValue>* start) {
+Status ReadStartFrom(JsonReader* json, std::optional<OrderValue>* start) {
   if (json->TryNull()) return OkStatus();
   if (json->Peek() == JsonReader::Kind::kString) {
     std::string text;
@@ -49,7 +49,7 @@ Status ReadOrderBy(JsonReader* json, OrderBy* order) {
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "key") return ReadPayloadPath(json, &order->path);
     if (key == "direction") return ReadDirection(json, &order->is_descending);
-    if (key == "start_from") return ReadStart(json, &order->start_from);
+    if (key == "start_from") return ReadStartFrom(json, &order->start_from);
     return json->UnknownField(key);
   }));
   return order->path.steps.empty() ? json->Error("'key' is missing") : OkStatus();

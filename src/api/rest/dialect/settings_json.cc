@@ -53,7 +53,7 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
   if (key == "sparse_vectors") {
     if (json->TryNull()) return OkStatus();
     return json->ReadObject([&](std::string_view name) {
-      return ReadSparseVector(json, &patch->idf_weighting[std::string(name)]);
+      return ReadSparseVectorParams(json, &patch->idf_weighting[std::string(name)]);
     });
   }
   if (key == "hnsw_config") return ReadHnswConfig(json, &patch->index);
