@@ -300,7 +300,7 @@ void ClusterLink::OnHeartbeat(const StatusOr<cluster::HeartbeatResponse>& respon
         self->FetchMissedMap();
       }
       for (const cluster::LeaderTransfer& transfer : response->transfers) {
-        self->environment_.reconciler->Transfer(transfer);
+        self->environment_.reconciler->TransferLeadership(transfer);
       }
       return;
     }

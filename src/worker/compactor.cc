@@ -125,12 +125,12 @@ void Compactor::Tick() {
   }
   shards_with_garbage_.Set(static_cast<double>(replicas_.size()));
   const bool may_run = is_memory_full ? next_run_ != TimePoint::max() : now >= next_run_;
-  if (has_work && may_run && TrySubmit([this] { RunDue(); })) {
+  if (has_work && may_run && TrySubmit([this] { RunDueCompactions(); })) {
     next_run_ = TimePoint::max();
   }
 }
 
-std::optional<ShardId> Compactor::TakeDue() {
+std::optional<ShardId> Compactor::TakeDueShard() {
   MutexLock lock(mutex_);
   for (const Job* job : jobs_) replicas_.erase(job->shard);
   std::optional<std::pair<TimePoint, ShardId>> oldest;
@@ -144,11 +144,11 @@ std::optional<ShardId> Compactor::TakeDue() {
   return oldest->second;
 }
 
-void Compactor::RunDue() {
+void Compactor::RunDueCompactions() {
   const TimePoint begin = environment_.clock->Now();
   std::vector<std::unique_ptr<Job>> jobs;
   while (!stopping_ && environment_.clock->Now() - begin < kAutomaticRunTimeMax) {
-    const std::optional<ShardId> shard = TakeDue();
+    const std::optional<ShardId> shard = TakeDueShard();
     if (!shard) break;
     jobs.push_back(Begin(*shard, {}, kAutomaticLogTimeout));
   }

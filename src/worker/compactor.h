@@ -23,7 +23,7 @@ namespace vectron::worker {
 // in the background, at low priority unless memory is full. Thread-safe.
 class Compactor {
  public:
-  // Nothing is owned. Only `memory` may be null.
+  // The pointers are not owned. Only `memory` may be null.
   struct Environment {
     const Clock* clock = nullptr;
     const ShardTable* table = nullptr;
@@ -52,9 +52,9 @@ class Compactor {
   bool IsMemoryFull() const;
   // Queues `task`. Tasks run one at a time. Returns false if the queue is full or stopped.
   bool TrySubmit(std::function<void()> task);
-  void RunDue();
+  void RunDueCompactions();
   // Dequeues the replica that has been due the longest, if any.
-  std::optional<ShardId> TakeDue();
+  std::optional<ShardId> TakeDueShard();
   // Compacts the replica and truncates its log. Stores the outcome in the job's status.
   std::unique_ptr<Job> Begin(ShardId shard, const cluster::ReadOptions& read, Duration log_timeout);
   // Purges the log once for all jobs, and commits the successful ones.

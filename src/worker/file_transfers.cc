@@ -23,7 +23,8 @@ namespace {
 using TransferStep = cluster::TransferRequest::Step;
 
 constexpr size_t kTransferCountMax = 64;
-// An export's deadline is sized for a large shard. A replica without a quorum should fail sooner.
+// Timeout for the ReadIndex before an export. The export's own deadline is long enough for a large
+// shard, but a replica without a quorum should fail sooner.
 constexpr std::chrono::seconds kExportReadIndexTimeout{5};
 
 // Returns the sorted relative paths of all files under `dir`.
@@ -149,7 +150,8 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
   VECTRON_RETURN_IF_ERROR(MakeDirectories(options_.dir));
   {
     VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
-    // This node's map may be older or newer than the backup's, so the request lists the vectors.
+    // This node's map may be older or newer than the backup's, so compare with the vector configs
+    // in the request.
     VECTRON_ASSIGN_OR_RETURN(const shard::Description expected,
                              shard::DecodeDescription(request.data));
     const shard::DescriptionPtr description = hosted->shard->description();
@@ -168,7 +170,8 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
       return MakeError(Reason::kUnavailable, "the shard's vectors changed during the export");
     }
     response->point_count = saved.point_count;
-    // Otherwise, a corrupt file would get a valid hash, and only a restore would detect it.
+    // Verify the store's checksums before hashing the files. Otherwise a corrupt file would get a
+    // valid SHA-256, and the corruption would be detected only by a restore.
     VECTRON_RETURN_IF_ERROR(hosted->shard->VerifyFiles([&] { return CheckActive(request); }));
   }
   VECTRON_ASSIGN_OR_RETURN(std::vector<std::string> paths, ListFilesUnder(dir));
@@ -246,9 +249,9 @@ void FileTransfers::RemoveFinished() {
   std::vector<uint64_t> finished;
   {
     MutexLock lock(mutex_);
-    const TimePoint idle_since = environment_.clock->Now() - options_.idle_timeout;
+    const TimePoint idle_cutoff = environment_.clock->Now() - options_.idle_timeout;
     for (const auto& [id, transfer] : transfers_) {
-      const bool is_finished = transfer.is_ended || transfer.last_used < idle_since;
+      const bool is_finished = transfer.is_ended || transfer.last_used < idle_cutoff;
       if (is_finished && transfer.running_count == 0) finished.push_back(id);
     }
     for (const uint64_t id : finished) transfers_.erase(id);

@@ -44,10 +44,10 @@ class FileTransfers {
 
   FileTransfers(Options options, Environment environment);
 
-  // Removes the files of an earlier run.
+  // Removes transfer files left over from before a restart.
   Status Start();
   void Serve(cluster::TransferRequest request, Callback<cluster::TransferResponse> done);
-  // Starts to remove idle transfers. Call about once a second.
+  // Schedules the removal of idle transfers. Call about once a second.
   void Tick();
   // Aborts the work in progress and waits for it.
   void Stop();
@@ -56,11 +56,12 @@ class FileTransfers {
   struct Call;
   struct Transfer {
     TimePoint last_used;
-    int running_count = 0;
+    int running_count = 0;  // Requests of this transfer that are executing.
     bool is_ended = false;
   };
 
   void Submit(const std::shared_ptr<Call>& call);
+  // Calls Execute, tracks the transfer in `transfers_`, and removes finished transfers.
   Status Run(const cluster::TransferRequest& request, cluster::TransferResponse* response);
   Status Execute(const cluster::TransferRequest& request, cluster::TransferResponse* response);
   Status Export(const cluster::TransferRequest& request, cluster::TransferResponse* response);

@@ -25,10 +25,10 @@ IndexThreads::IndexThreads(const ShardTable* table, int thread_count)
 IndexThreads::~IndexThreads() { Stop(); }
 
 void IndexThreads::Notify() {
-  if (sleeping_.load(std::memory_order_relaxed) == 0) return;
+  if (sleeping_count_.load(std::memory_order_relaxed) == 0) return;
   {
     MutexLock lock(mutex_);
-    ++notified_;
+    ++notify_count_;
   }
   wake_.NotifyAll();
 }
@@ -43,7 +43,7 @@ void IndexThreads::Stop() {
   for (auto& thread : threads_) thread->Join();
 }
 
-void IndexThreads::Run(size_t first) {
+void IndexThreads::Run(size_t thread_index) {
   // Polling many shards is expensive, so keep the total poll rate independent of the thread count.
   const std::chrono::milliseconds sleep_max = thread_count_ * kSleepMax;
   std::chrono::milliseconds sleep = kSleepMin;
@@ -52,7 +52,7 @@ void IndexThreads::Run(size_t first) {
     {
       const std::vector<HostedShardPtr> shards = table_->All();
       for (size_t i = 0; i < shards.size() && !stop_; ++i) {
-        const HostedShardPtr& hosted = shards[(first + i) % shards.size()];
+        const HostedShardPtr& hosted = shards[(thread_index + i) % shards.size()];
         made_progress |= hosted->shard->DoIndexWork(kVectorsPerBatch);
       }
     }
@@ -61,11 +61,11 @@ void IndexThreads::Run(size_t first) {
       continue;
     }
     MutexLock lock(mutex_);
-    const uint64_t before = notified_;
-    ++sleeping_;
+    const uint64_t before = notify_count_;
+    ++sleeping_count_;
     if (!stopping_) wake_.WaitFor(mutex_, sleep);
-    --sleeping_;
-    sleep = notified_ != before ? kSleepMin : std::min(2 * sleep, sleep_max);
+    --sleeping_count_;
+    sleep = notify_count_ != before ? kSleepMin : std::min(2 * sleep, sleep_max);
   }
 }
 

@@ -10,7 +10,7 @@
 
 namespace vectron::worker {
 
-// Threads that link unindexed vectors into the shards' HNSW graphs. They run at the lowest
+// Threads that insert unindexed vectors into the shards' HNSW graphs. They run at the lowest
 // priority, using the CPU time that searches and writes leave idle. They visit the shards
 // round-robin and do a small batch of work on each. If only one shard has work, all threads work on
 // it. Thread-safe.
@@ -28,14 +28,14 @@ class IndexThreads {
   void Stop();
 
  private:
-  void Run(size_t first);
+  void Run(size_t thread_index);
 
   const ShardTable* const table_;
   const int thread_count_;
-  std::atomic<int> sleeping_{0};
+  std::atomic<int> sleeping_count_{0};
   Mutex mutex_;
   CondVar wake_;
-  uint64_t notified_ ABSL_GUARDED_BY(mutex_) = 0;
+  uint64_t notify_count_ ABSL_GUARDED_BY(mutex_) = 0;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::atomic<bool> stop_{false};
   std::vector<std::unique_ptr<Thread>> threads_;

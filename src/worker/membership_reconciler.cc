@@ -30,13 +30,14 @@ void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
   {
     MutexLock lock(mutex_);
     if (!next.has_value()) {
-      const auto work = work_.find(shard);
-      if (work != work_.end() && !work->second.is_in_progress) work_.erase(work);
+      const auto step_state = steps_.find(shard);
+      if (step_state != steps_.end() && !step_state->second.is_in_progress)
+        steps_.erase(step_state);
       return;
     }
-    Work& work = work_[shard];
-    if (work.is_in_progress || now < work.not_before) return;
-    work.is_in_progress = true;
+    StepState& step_state = steps_[shard];
+    if (step_state.is_in_progress || now < step_state.not_before) return;
+    step_state.is_in_progress = true;
   }
   const Deadline deadline = now + options_.step_timeout;
   // A joining replica must be able to read the shard's description from the log.
@@ -47,30 +48,30 @@ void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
     proposal.space_use = DiskSpaceUse::kEssential;
     return host_->Propose(hosted->group(), std::move(proposal), deadline,
                           [self = shared_from_this(), shard](const auto& applied) {
-                            self->OnStep(shard, "proposing the description", applied.status());
+                            self->OnStepDone(shard, "proposing the description", applied.status());
                           });
   }
   host_->ChangeMembers(hosted->group(), {*std::move(next), status.members_index}, deadline,
                        [self = shared_from_this(), shard](const auto& index) {
-                         self->OnStep(shard, "changing membership", index.status());
+                         self->OnStepDone(shard, "changing membership", index.status());
                        });
 }
 
-void MembershipReconciler::OnStep(ShardId shard, const char* step, const Status& status) {
+void MembershipReconciler::OnStepDone(ShardId shard, const char* step, const Status& status) {
   MutexLock lock(mutex_);
-  Work& work = work_[shard];
-  work.is_in_progress = false;
+  StepState& step_state = steps_[shard];
+  step_state.is_in_progress = false;
   if (status.ok()) return;
-  work.not_before = clock_->Now() + options_.retry_delay;
+  step_state.not_before = clock_->Now() + options_.retry_delay;
   VECTRON_LOG_DEBUG("worker: shard {}: {}: {}", shard.value(), step, status.ToString());
 }
 
 bool MembershipReconciler::IsIdle() const {
   MutexLock lock(mutex_);
-  return work_.empty();
+  return steps_.empty();
 }
 
-void MembershipReconciler::Transfer(const cluster::LeaderTransfer& transfer) {
+void MembershipReconciler::TransferLeadership(const cluster::LeaderTransfer& transfer) {
   const GroupId group = GroupOf(transfer.shard);
   const auto status = host_->GetStatus(group);
   if (!status.ok() || !status->is_leader || status->term != transfer.term) return;

@@ -16,8 +16,8 @@ namespace vectron::worker {
 std::vector<consensus::Member> DesiredMembers(const cluster::ShardInfo& info);
 
 // Changes the membership of the Raft groups that this node leads to match the cluster map, one step
-// per shard at a time (consensus/membership_plan.h). It has no essential state, so a new leader
-// simply continues from the current membership.
+// per shard at a time (consensus/membership_plan.h). It keeps no state that must survive a leader
+// change, so a new leader simply continues from the current membership.
 //
 // Thread-safe.
 class MembershipReconciler : public std::enable_shared_from_this<MembershipReconciler> {
@@ -40,23 +40,23 @@ class MembershipReconciler : public std::enable_shared_from_this<MembershipRecon
   bool IsIdle() const;
 
   // Performs a leadership transfer requested by placement, unless the leader or term has changed.
-  void Transfer(const cluster::LeaderTransfer& transfer);
+  void TransferLeadership(const cluster::LeaderTransfer& transfer);
 
  private:
-  struct Work {
+  struct StepState {
     bool is_in_progress = false;
     TimePoint not_before;
   };
 
   // Called when a step completes. `step` describes it for logging.
-  void OnStep(ShardId shard, const char* step, const Status& status);
+  void OnStepDone(ShardId shard, const char* step, const Status& status);
 
   const Options options_;
   const Clock* const clock_;
   consensus::Host* const host_;
   mutable Mutex mutex_;
   // Shards that have not reached their desired membership.
-  std::map<ShardId, Work> work_ ABSL_GUARDED_BY(mutex_);
+  std::map<ShardId, StepState> steps_ ABSL_GUARDED_BY(mutex_);
 };
 
 // Returns the conf_version in `info` if this node leads the group and the group has the desired

@@ -38,7 +38,7 @@ std::optional<uint64_t> TakeNumber(std::string_view* text) {
   return value;
 }
 
-std::optional<ReplicaKey> KeyOf(std::string_view name) {
+std::optional<ReplicaKey> ParseReplicaDirName(std::string_view name) {
   if (!TakePrefix(kShardPrefix, &name)) return std::nullopt;
   const std::optional<uint64_t> shard = TakeNumber(&name);
   if (!shard.has_value() || *shard < kFirstShardId.value()) return std::nullopt;
@@ -57,7 +57,7 @@ StatusOr<std::vector<ReplicaKey>> ReplicaDirectories::List() const {
   for (const fs::directory_entry& item : fs::directory_iterator(dir_, error)) {
     const std::string name = item.path().filename().string();
     if (!item.is_directory(error)) continue;
-    const std::optional<ReplicaKey> key = KeyOf(name);
+    const std::optional<ReplicaKey> key = ParseReplicaDirName(name);
     if (!key.has_value()) {
       return InvalidArgument(fmt::format("unexpected directory {}: it is not a shard directory",
                                          item.path().string()));
@@ -76,7 +76,7 @@ std::string ReplicaDirectories::PathOf(const ReplicaKey& key) const {
 
 bool ReplicaDirectories::Exists(const ReplicaKey& key) const {
   std::error_code error;
-  // Treat an error as existence. Opening the path will then report a better error.
+  // On error, assume that the path exists. Opening the path will then report a better error.
   return fs::exists(PathOf(key), error) || error;
 }
 

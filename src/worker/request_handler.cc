@@ -64,17 +64,18 @@ Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
   return OkStatus();
 }
 
-// The map's fence can be ahead of the log's: briefly, on a full disk, or after a forced recovery.
-// Such a write must wait, because only apply can determine whether an earlier attempt of it
-// succeeded.
+// Returns UNAVAILABLE if the cluster map's fence rejects a write that the shard's applied fence
+// still admits. The map's fence is ahead briefly during a change, and for longer on a full disk or
+// after a forced recovery. The write must be retried, because only applying it can determine
+// whether an earlier attempt succeeded.
 Status CheckPendingFence(const CatalogStamp& stamp, const HostedShard& hosted) {
   if (hosted.info.fence.Admits(stamp) || !hosted.shard->fence().Admits(stamp)) return OkStatus();
   return MakeError(Reason::kUnavailable, "the shard is committing a metadata change");
 }
 
-// While a vector is added or removed, this node's map and the shard briefly differ, and either may
-// reject a request that is valid for the gateway. Makes such an error retryable.
-Status RetryIfVectorsDiffer(Status status, const HostedShard& hosted) {
+// While a named vector is being added or removed, this node's map and the shard briefly differ, and
+// either may reject a request that is valid for the gateway. Makes such an error retryable.
+Status MakeRetryableIfVectorsChanging(Status status, const HostedShard& hosted) {
   if (ReasonOf(status) != Reason::kInvalidArgument || !hosted.IsChangingVectors()) return status;
   return MakeError(Reason::kUnavailable, "the shard is changing its vectors");
 }
@@ -95,12 +96,13 @@ Status ValidateSearches(const CollectionConfig& config, const cluster::SearchReq
   return OkStatus();
 }
 
-// Requests that may take longer than a millisecond do not run on the caller's thread. Such threads
-// are few, other requests wait for them, and a thread that is searching cannot detect that its
-// client has disconnected.
+// Limits for a "small" read, which takes about a millisecond at most and may run on the caller's
+// thread. Larger reads must not, because there are few network threads, other requests wait for
+// them, and a thread that is searching cannot detect that its client has disconnected.
 constexpr uint64_t kSmallSearchNodes = 1'024;
 constexpr size_t kSmallReadPoints = 256;
-// Covers the scan of a full backlog of unindexed vectors (WorkerOptions::unindexed_scan_max).
+// Work budget of a small read. Large enough to scan a full backlog of unindexed vectors
+// (WorkerOptions::unindexed_scan_max).
 constexpr uint64_t kSmallReadWork = 8'000'000;
 
 // Returns the search's ef. The request's default takes precedence because the collection's setting
@@ -167,8 +169,9 @@ DiskSpaceUse DiskSpaceUseOf(const WriteOp& op) {
   return is_deletion ? DiskSpaceUse::kRemoval : DiskSpaceUse::kGrowth;
 }
 
-// Returns the memory that a write's points and sparse indices need, if each index is a new term.
-// That can be many times their size in the log entry, which is all that the host accounts for.
+// Returns the memory that a write's points and sparse indices need, assuming that each sparse index
+// is a new term. This can be many times the size of the log entry, which is the only memory that
+// the Raft host accounts for.
 uint64_t ExpansionBytes(const WriteOp& op) {
   // The memory headroom covers this many points, so most writes need no reservation.
   constexpr size_t kUncountedPoints = 1'024;
@@ -257,13 +260,13 @@ Status RequestHandler::TranslateGroupError(const Status& status, ShardId shard) 
 
 void RequestHandler::Write(cluster::WriteRequest request, Callback<WriteResult> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
-  const bool is_open = static_cast<bool>(ticket);
+  const bool has_ticket = static_cast<bool>(ticket);
   auto finish = WithMetrics(Operation::kWrite, std::move(ticket), std::move(done));
-  if (!is_open) return finish(ShuttingDown());
+  if (!has_ticket) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
-  Status status =
-      RetryIfVectorsDiffer(ValidateWrite(*(*hosted)->collection, request.op, limits_), **hosted);
+  Status status = MakeRetryableIfVectorsChanging(
+      ValidateWrite(*(*hosted)->collection, request.op, limits_), **hosted);
   if (status.ok()) status = CheckRange(request.op, **hosted);
   if (status.ok()) status = CheckPendingFence(request.route.catalog, **hosted);
   if (!status.ok()) return finish(std::move(status));
@@ -446,20 +449,21 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
       VECTRON_RETURN_IF_ERROR(at.shard->CheckRoute(r.route.version));
       if (!at.shard->fence().Admits(r.route.catalog)) return FencedError();
       // Validation is deferred to here because it is too slow for a network thread.
-      VECTRON_RETURN_IF_ERROR(RetryIfVectorsDiffer(validate(at, r), at));
+      VECTRON_RETURN_IF_ERROR(MakeRetryableIfVectorsChanging(validate(at, r), at));
       StatusOr<Response> response = execute(at, r, index);
-      if (!response.ok()) return RetryIfVectorsDiffer(response.status(), at);
+      if (!response.ok()) return MakeRetryableIfVectorsChanging(response.status(), at);
       return response;
     });
   };
   bool is_small = IsSmall(request, *hosted->collection);
-  const std::optional<LogIndex> now = TryGetReadIndex(*hosted, request);
-  // Statistics take the lock of the payload index, which a long filter may hold.
+  const std::optional<LogIndex> read_index = TryGetReadIndex(*hosted, request);
+  // Count also collects shard statistics, which take the payload index's lock. A slow filter may be
+  // holding that lock.
   constexpr bool kMayBlock = std::is_same_v<Request, cluster::CountRequest>;
-  if (now.has_value() && !request.read.must_offload && !kMayBlock && is_small) {
+  if (read_index.has_value() && !request.read.must_offload && !kMayBlock && is_small) {
     // Fast path: no thread handoff and no call state to allocate.
     if (const FairExecutor::Slot slot = environment_.executor->TryEnter()) {
-      if (auto response = run(*hosted, request, *now, is_small)) {
+      if (auto response = run(*hosted, request, *read_index, is_small)) {
         report(response->status());
         return done(*std::move(response));
       }
@@ -478,7 +482,7 @@ void RequestHandler::Read(Operation operation, Request request, Callback<Respons
   const auto run_at = [self = shared_from_this(), call, run, is_small](LogIndex index) {
     self->Enqueue(call, run, index, is_small);
   };
-  if (now.has_value()) return run_at(*now);
+  if (read_index.has_value()) return run_at(*read_index);
   AwaitReadIndex(
       *hosted, call->request.read,
       [self = shared_from_this(), call, run_at](const StatusOr<LogIndex>& index) {
@@ -606,9 +610,9 @@ void RequestHandler::Aggregate(cluster::AggregationRequest request,
 
 void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
-  const bool is_open = static_cast<bool>(ticket);
+  const bool has_ticket = static_cast<bool>(ticket);
   auto finish = WithMetrics(Operation::kMark, std::move(ticket), std::move(done));
-  if (!is_open) return finish(ShuttingDown());
+  if (!has_ticket) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
   const shard::DescriptionPtr description = (*hosted)->shard->description();
@@ -628,8 +632,9 @@ void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkRe
       });
 }
 
-// A request that follows a mark has a deadline that is sized for reading the whole shard. A replica
-// that is partitioned from its leader, and so never applies the mark, should fail sooner.
+// Returns the deadline for applying the marker entry that a Verify or Compact request waits for.
+// The request's own deadline is long enough to read the whole shard, but a replica that is
+// partitioned from its leader never applies the entry and should fail sooner.
 Deadline RequestHandler::CatchUpDeadline(const cluster::ReadOptions& read) const {
   constexpr std::chrono::seconds kCatchUpTimeout{30};
   return std::min(read.deadline, environment_.clock->Now() + kCatchUpTimeout);
@@ -638,9 +643,9 @@ Deadline RequestHandler::CatchUpDeadline(const cluster::ReadOptions& read) const
 void RequestHandler::Compact(cluster::CompactRequest request,
                              Callback<cluster::CompactResult> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
-  const bool is_open = static_cast<bool>(ticket);
+  const bool has_ticket = static_cast<bool>(ticket);
   auto finish = WithMetrics(Operation::kCompact, std::move(ticket), std::move(done));
-  if (!is_open) return finish(ShuttingDown());
+  if (!has_ticket) return finish(ShuttingDown());
   const StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
   environment_.host->WaitApplied(
@@ -655,9 +660,9 @@ void RequestHandler::Compact(cluster::CompactRequest request,
 
 void RequestHandler::Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) {
   RequestTracker::Ticket ticket = environment_.tracker->Enter();
-  const bool is_open = static_cast<bool>(ticket);
+  const bool has_ticket = static_cast<bool>(ticket);
   auto finish = WithMetrics(Operation::kVerify, std::move(ticket), std::move(done));
-  if (!is_open) return finish(ShuttingDown());
+  if (!has_ticket) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
   const GroupId group = (*hosted)->group();

@@ -23,7 +23,7 @@
 namespace vectron::worker {
 
 Status ShuttingDown();
-// Returns CANCELLED or DEADLINE_EXCEEDED if the caller no longer waits for the read, otherwise OK.
+// Returns CANCELLED or DEADLINE_EXCEEDED if the read was cancelled or has timed out, otherwise OK.
 Status CheckReadActive(const cluster::ReadOptions& read, TimePoint now);
 
 // The worker's data path: validates requests, then proposes writes or executes reads.
@@ -33,8 +33,8 @@ Status CheckReadActive(const cluster::ReadOptions& read, TimePoint now);
 //
 // A read is checked, obtains a read index, and runs on the shard. It runs on the caller's thread if
 // it is small and the read index is available immediately. Otherwise it runs on the executor, never
-// on the host's threads. A read that looks small gets a small budget first. If it exceeds that, it
-// restarts in the queue for its collection's large reads.
+// on the Raft host's threads. A read that is estimated to be small first runs with a low work
+// budget. If it exceeds that budget, it restarts in the queue for its collection's large reads.
 //
 // Thread-safe. Requests in flight hold a shared_ptr to the handler.
 class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
@@ -65,6 +65,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   void Scroll(cluster::ScrollRequest request, Callback<cluster::ScrollResponse> done);
   void Count(cluster::CountRequest request, Callback<cluster::CountResponse> done);
   void Aggregate(cluster::AggregationRequest request, Callback<cluster::AggregationResponse> done);
+  // Commits a marker entry and returns its log index, which Compact and Verify requests refer to.
   void Mark(cluster::MarkRequest request, Callback<cluster::MarkResult> done);
   void Compact(cluster::CompactRequest request, Callback<cluster::CompactResult> done);
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done);
@@ -98,6 +99,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   // Returns UNAVAILABLE if this replica is so far behind that reads of any consistency level should
   // go to another one.
   Status CheckCaughtUp(const HostedShard& hosted) const;
+  // Returns how long to delay the write, or the error with which admission control rejects it.
   StatusOr<Duration> Admit(const WriteOp& op, const HostedShard& hosted, Deadline deadline) const;
 
   // Common implementation of all reads. `validate(hosted, request)` and `execute(hosted, request,
@@ -109,7 +111,8 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   template <typename Response, typename Body>
   std::optional<StatusOr<Response>> TryRead(const cluster::ReadOptions& read, bool is_small,
                                             const Body& body) const;
-  // Queues an attempt at `run(shard, request, index, is_small)` and responds with its result.
+  // Queues `run(shard, request, index, is_small)` on the executor and responds with its result. A
+  // small read that exceeds its budget is queued again as a large one.
   template <typename Call, typename Run>
   void Enqueue(const std::shared_ptr<Call>& call, const Run& run, LogIndex index, bool is_small);
   // Returns the read index if it is available without waiting.
@@ -126,7 +129,7 @@ class RequestHandler : public std::enable_shared_from_this<RequestHandler> {
   const Environment environment_;
   // Allows only one verification at a time, leaving the other background threads free for flushes.
   std::atomic<bool> is_verifying_{false};
-  std::atomic<uint64_t> expansion_bytes_{0};  // Reserved for the writes in flight.
+  std::atomic<uint64_t> expansion_bytes_{0};  // Memory reserved for the writes in flight.
 };
 
 }  // namespace vectron::worker

@@ -18,17 +18,17 @@ void Scrubber::Tick() {
   uint64_t bytes_max = 0;
   {
     MutexLock lock(mutex_);
-    const Duration since = std::min<Duration>(now - last_tick_.value_or(now), kCreditMax);
+    const Duration elapsed = std::min<Duration>(now - last_tick_.value_or(now), kCreditMax);
     last_tick_ = now;
     if (is_reading_) return;
     hosted = PickNextShard(now);
     if (hosted == nullptr) return;
     bytes_max = static_cast<uint64_t>(static_cast<double>(options_.bytes_per_second_max) *
-                                      std::chrono::duration<double>(since).count());
+                                      std::chrono::duration<double>(elapsed).count());
     if (bytes_max == 0) return;
     is_reading_ = true;
   }
-  if (background_->TrySubmit([this, hosted, bytes_max] { Read(hosted, bytes_max); })) return;
+  if (background_->TrySubmit([this, hosted, bytes_max] { ScrubChunk(hosted, bytes_max); })) return;
   MutexLock lock(mutex_);
   is_reading_ = false;
 }
@@ -62,7 +62,7 @@ HostedShardPtr Scrubber::PickNextShard(TimePoint now) {
   return selected;
 }
 
-void Scrubber::Read(const HostedShardPtr& hosted, uint64_t bytes_max) {
+void Scrubber::ScrubChunk(const HostedShardPtr& hosted, uint64_t bytes_max) {
   const auto progress = hosted->shard->Scrub(bytes_max);
   // The shard has already logged any corruption.
   if (!progress.ok() && ReasonOf(progress.status()) != Reason::kCorruption) {

@@ -27,7 +27,7 @@ class Scrubber {
     uint64_t read_bytes = 0;
     uint64_t pass_count = 0;     // Completed passes over a shard.
     uint64_t failure_count = 0;  // Chunks that were unreadable or corrupt.
-    // Age of the least recently scrubbed shard's last pass, or 0 before the first pass.
+    // Longest time since any shard completed its last pass, or 0 if no pass has completed yet.
     std::chrono::seconds oldest_pass_age{0};
   };
 
@@ -49,7 +49,7 @@ class Scrubber {
 
   // Synchronizes schedules_ with the table. Returns the shard to scrub next, or null.
   HostedShardPtr PickNextShard(TimePoint now) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void Read(const HostedShardPtr& hosted, uint64_t bytes_max);
+  void ScrubChunk(const HostedShardPtr& hosted, uint64_t bytes_max);
 
   const Options options_;
   const ShardTable* const table_;
