@@ -165,7 +165,7 @@ Status GetPoints(Rpc<pb::GetPoints, pb::GetResponse> rpc, const RequestOptions& 
 
 Status Scroll(Rpc<pb::ScrollPoints, pb::ScrollResponse> rpc, const RequestOptions& options) {
   const pb::ScrollPoints& request = rpc.request();
-  rest::ScrollBody read;
+  rest::ScrollRequestBody read;
   VECTRON_RETURN_IF_ERROR(ConvertSelectors(request, &read));
   VECTRON_ASSIGN_OR_RETURN(read.query.filter, ToFilter(request.filter()));
   if (request.has_limit()) {

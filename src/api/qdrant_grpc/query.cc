@@ -223,18 +223,18 @@ Status ConvertCommonFields(const Message& in, QueryTree* tree) {
   }
 }
 
-// Converts the query of `in` and, recursively, its prefetches. `node_count` is the running number
-// of prefetches in the whole tree.
+// Converts the query of `in` and, recursively, its prefetches. `prefetch_count` is the running
+// number of prefetches in the whole tree.
 template <typename Message>
-Status ConvertQueryAndPrefetches(const Message& in, size_t* node_count, QueryTree* tree) {
+Status ConvertQueryAndPrefetches(const Message& in, size_t* prefetch_count, QueryTree* tree) {
   for (const pb::PrefetchQuery& message : in.prefetch()) {
-    if (++*node_count >= gateway::kQueryNodesMax) {
+    if (++*prefetch_count >= gateway::kQueryNodesMax) {
       return InvalidArgument(fmt::format("more than {} prefetches", gateway::kQueryNodesMax - 1));
     }
     VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(QueryTree)));
     QueryTree& prefetch = tree->prefetches.emplace_back();
     VECTRON_RETURN_IF_ERROR(ConvertCommonFields(message, &prefetch));
-    VECTRON_RETURN_IF_ERROR(ConvertQueryAndPrefetches(message, node_count, &prefetch));
+    VECTRON_RETURN_IF_ERROR(ConvertQueryAndPrefetches(message, prefetch_count, &prefetch));
   }
   return in.has_query() ? ConvertQuery(in.query(), tree) : OkStatus();
 }
@@ -254,8 +254,8 @@ template <typename Message>
 Status ConvertTree(const Message& in, QueryTree* tree) {
   VECTRON_RETURN_IF_ERROR(ConvertCommonFields(in, tree));
   if constexpr (requires { in.prefetch(); }) {
-    size_t node_count = 0;
-    return ConvertQueryAndPrefetches(in, &node_count, tree);
+    size_t prefetch_count = 0;
+    return ConvertQueryAndPrefetches(in, &prefetch_count, tree);
   } else if constexpr (requires { in.vector(); }) {
     return SetInput(
         ToVector(in.vector(), in.has_sparse_indices() ? &in.sparse_indices().data() : nullptr),

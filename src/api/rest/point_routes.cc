@@ -65,7 +65,7 @@ void GetPoint(const RestContext& context, const CallPtr& call) {
 }
 
 void SendPage(const CallPtr& call, const gateway::RecordsReport& report,
-              const ScrollBody& request) {
+              const ScrollRequestBody& request) {
   AddSessionHeader(call, report.token);
   std::string out;
   JsonWriter json(&out);
@@ -83,7 +83,7 @@ void SendPage(const CallPtr& call, const gateway::RecordsReport& report,
 void Scroll(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
-  VECTRON_ASSIGN_OR_SEND(call, ScrollBody request, ParseScroll(call->request().body));
+  VECTRON_ASSIGN_OR_SEND(call, ScrollRequestBody request, ParseScroll(call->request().body));
   const ScrollQuery query = request.query;
   const Select select = MakeSelect(request.payload, request.vectors);
   call->session()->Scroll(

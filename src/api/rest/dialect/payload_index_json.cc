@@ -10,14 +10,14 @@
 namespace vectron::api::rest {
 namespace {
 
-Status ReadOption(JsonReader* json, std::optional<bool>* option) {
+Status ReadOptionalBool(JsonReader* json, std::optional<bool>* option) {
   if (json->TryNull()) return OkStatus();
   return json->ReadBool(&option->emplace());
 }
 
 // Reads a string and converts it to an enum with `from_name`.
 template <typename Value, typename Enum>
-Status ReadName(JsonReader* json, StatusOr<Enum> (*from_name)(std::string_view), Value* value) {
+Status ReadEnum(JsonReader* json, StatusOr<Enum> (*from_name)(std::string_view), Value* value) {
   std::string name;
   VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
   const StatusOr<Enum> parsed = from_name(name);
@@ -35,23 +35,23 @@ Status ReadTextOption(JsonReader* json, std::string_view key, TextAnalysis* text
 
 Status ReadSchema(JsonReader* json, PayloadIndex* index) {
   if (json->Peek() == JsonReader::Kind::kString) {
-    return ReadName(json, PayloadTypeFromName, &index->type);
+    return ReadEnum(json, PayloadTypeFromName, &index->type);
   }
   bool has_type = false;
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     if (key == "type") {
       has_type = true;
-      return ReadName(json, PayloadTypeFromName, &index->type);
+      return ReadEnum(json, PayloadTypeFromName, &index->type);
     }
-    if (key == "prefix") return ReadOption(json, &index->prefix);
-    if (key == "lookup") return ReadOption(json, &index->lookup);
-    if (key == "range") return ReadOption(json, &index->range);
-    if (key == "is_tenant") return ReadOption(json, &index->is_tenant);
-    if (key == "is_principal") return ReadOption(json, &index->is_principal);
-    if (key == "enable_hnsw") return ReadOption(json, &index->enable_hnsw);
-    if (key == "on_disk") return ReadOption(json, &index->on_disk);
+    if (key == "prefix") return ReadOptionalBool(json, &index->prefix);
+    if (key == "lookup") return ReadOptionalBool(json, &index->lookup);
+    if (key == "range") return ReadOptionalBool(json, &index->range);
+    if (key == "is_tenant") return ReadOptionalBool(json, &index->is_tenant);
+    if (key == "is_principal") return ReadOptionalBool(json, &index->is_principal);
+    if (key == "enable_hnsw") return ReadOptionalBool(json, &index->enable_hnsw);
+    if (key == "on_disk") return ReadOptionalBool(json, &index->on_disk);
     if (key != "memory") return ReadTextOption(json, key, &index->text);
-    return json->TryNull() ? OkStatus() : ReadName(json, MemoryPlacementFromName, &index->memory);
+    return json->TryNull() ? OkStatus() : ReadEnum(json, MemoryPlacementFromName, &index->memory);
   }));
   return has_type ? OkStatus() : json->Error("'type' is missing");
 }

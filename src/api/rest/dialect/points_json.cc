@@ -23,8 +23,8 @@ StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body) {
   return request;
 }
 
-StatusOr<ScrollBody> ParseScroll(std::string_view body) {
-  ScrollBody request;
+StatusOr<ScrollRequestBody> ParseScroll(std::string_view body) {
+  ScrollRequestBody request;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
     if (key == "offset") {
       if (json->TryNull()) return OkStatus();

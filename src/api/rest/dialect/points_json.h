@@ -19,17 +19,18 @@ struct RetrieveRequest {
 };
 StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body);
 
-struct ScrollBody {
+struct ScrollRequestBody {
   ScrollQuery query;
   PayloadSelector payload = PayloadSelector::All();
   VectorSelector vectors;
 };
-StatusOr<ScrollBody> ParseScroll(std::string_view body);
+StatusOr<ScrollRequestBody> ParseScroll(std::string_view body);
 
 // Parses {"key","limit","filter"}. Counts are always exact.
 StatusOr<AggregationQuery> ParseFacet(std::string_view body);
 
-// Returns the filter. "exact" is ignored because counts are always exact.
+// Parses a count request and returns its filter. "exact" is ignored because counts are always
+// exact.
 StatusOr<FilterRef> ParseCount(std::string_view body);
 
 }  // namespace vectron::api::rest

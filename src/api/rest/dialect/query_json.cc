@@ -38,7 +38,7 @@ Status ReadQuantizationParams(JsonReader* json, model::SearchParams* params) {
   });
 }
 
-// "global", or {"corpus":FILTER}.
+// Reads "idf", which selects the points that IDF is computed over: "global" or {"corpus":FILTER}.
 Status ReadIdf(JsonReader* json, FilterRef* corpus) {
   if (json->TryNull()) return OkStatus();
   if (json->Peek() == Kind::kString) {
@@ -112,7 +112,7 @@ Status ReadSearchVector(JsonReader* json, gateway::QueryTree* tree) {
     return json->ReadFloats(&input.emplace<QueryVector>().values);
   }
   bool has_vector = false;
-  VectorObject sparse(Bm25Role::kQuery);
+  VectorObjectParser sparse(Bm25Role::kQuery);
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     Status status;
     if (sparse.TryRead(json, key, &status)) return status;
@@ -139,7 +139,7 @@ class QueryReader {
 
   // Reads a query object. The reader must be positioned at its opening brace.
   Status ReadQuery(ParsedQuery* query) {
-    node_count_ = 0;
+    prefetch_count_ = 0;
     return ReadRequest(query, [&](std::string_view key, Status* status) {
       return TryReadTreeMember(key, &query->tree, status);
     });
@@ -230,7 +230,8 @@ class QueryReader {
     return OkStatus();
   }
 
-  // Reads a search setting. Prefetches accept these too.
+  // Reads "params", "score_threshold" or "filter", which both top-level queries and prefetches
+  // accept. Returns false for any other key.
   bool TryReadSetting(std::string_view key, gateway::QueryTree* tree, Status* status) {
     if (key == "params") {
       *status = ReadParams(json_, tree);
@@ -285,7 +286,7 @@ class QueryReader {
   Status ReadPrefetches(gateway::QueryTree* tree) {
     if (json_->TryNull()) return OkStatus();
     const auto read = [&]() -> Status {
-      if (++node_count_ >= gateway::kQueryNodesMax) {
+      if (++prefetch_count_ >= gateway::kQueryNodesMax) {
         return json_->Error(fmt::format("more than {} prefetches", gateway::kQueryNodesMax - 1));
       }
       gateway::QueryTree prefetch;
@@ -314,22 +315,22 @@ class QueryReader {
 
   JsonReader* const json_;
   const TryReadExtra try_read_extra_;
-  size_t node_count_ = 0;
+  size_t prefetch_count_ = 0;
 };
 
-using ReadOne = Status (QueryReader::*)(ParsedQuery*);
+using ReadQueryMethod = Status (QueryReader::*)(ParsedQuery*);
 
 // Prefixes the path in a validation error with "internal.", as Qdrant does.
 Status WithQdrantErrorPath(const Status& status) {
-  constexpr std::string_view kBegin = "Validation error in JSON body: [";
+  constexpr std::string_view kPrefix = "Validation error in JSON body: [";
   const std::string_view message(status.message().data(), status.message().size());
-  if (message.substr(0, kBegin.size()) != kBegin) return status;
+  if (message.substr(0, kPrefix.size()) != kPrefix) return status;
   return MakeError(ReasonOf(status),
-                   fmt::format("{}internal.{}", kBegin, message.substr(kBegin.size())),
+                   fmt::format("{}internal.{}", kPrefix, message.substr(kPrefix.size())),
                    DetailsOf(status));
 }
 
-StatusOr<ParsedQuery> ParseOne(std::string_view body, ReadOne read) {
+StatusOr<ParsedQuery> ParseSingleQuery(std::string_view body, ReadQueryMethod read) {
   ParsedQuery query;
   VECTRON_RETURN_IF_ERROR(ReadJson(body, [&](JsonReader* json) {
     QueryReader reader(json);
@@ -338,8 +339,8 @@ StatusOr<ParsedQuery> ParseOne(std::string_view body, ReadOne read) {
   return query;
 }
 
-StatusOr<std::vector<ParsedQuery>> ParseMany(std::string_view body, const Limits& limits,
-                                             ReadOne read) {
+StatusOr<std::vector<ParsedQuery>> ParseBatchOfQueries(std::string_view body, const Limits& limits,
+                                                       ReadQueryMethod read) {
   std::vector<ParsedQuery> queries;
   bool has_searches = false;
   VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
@@ -358,7 +359,7 @@ StatusOr<std::vector<ParsedQuery>> ParseMany(std::string_view body, const Limits
   return queries;
 }
 
-// A collection's name, or {"collection","with_payload","with_vectors"}.
+// Reads "with_lookup": a collection name, or {"collection","with_payload","with_vectors"}.
 Status ReadGroupLookup(JsonReader* json, std::optional<ParsedGroups::Lookup>* lookup) {
   if (json->TryNull()) return OkStatus();
   ParsedGroups::Lookup& from = lookup->emplace(ParsedGroups::Lookup{});
@@ -374,7 +375,7 @@ Status ReadGroupLookup(JsonReader* json, std::optional<ParsedGroups::Lookup>* lo
   return from.collection.empty() ? json->Error("'collection' is missing") : OkStatus();
 }
 
-StatusOr<ParsedGroups> ParseGroups(std::string_view body, ReadOne read) {
+StatusOr<ParsedGroups> ParseGroups(std::string_view body, ReadQueryMethod read) {
   ParsedGroups groups;
   ParsedQuery query;
   VECTRON_RETURN_IF_ERROR(ReadJson(body, [&](JsonReader* json) {
@@ -416,29 +417,29 @@ void SetLookupDefault(gateway::QueryTree* tree) {
 }
 
 StatusOr<ParsedQuery> ParseQuery(std::string_view body) {
-  return ParseOne(body, &QueryReader::ReadQuery);
+  return ParseSingleQuery(body, &QueryReader::ReadQuery);
 }
 StatusOr<std::vector<ParsedQuery>> ParseQueryBatch(std::string_view body, const Limits& limits) {
-  return ParseMany(body, limits, &QueryReader::ReadQuery);
+  return ParseBatchOfQueries(body, limits, &QueryReader::ReadQuery);
 }
 StatusOr<ParsedQuery> ParseSearch(std::string_view body) {
-  return ParseOne(body, &QueryReader::ReadSearch);
+  return ParseSingleQuery(body, &QueryReader::ReadSearch);
 }
 StatusOr<std::vector<ParsedQuery>> ParseSearchBatch(std::string_view body, const Limits& limits) {
-  return ParseMany(body, limits, &QueryReader::ReadSearch);
+  return ParseBatchOfQueries(body, limits, &QueryReader::ReadSearch);
 }
 StatusOr<ParsedQuery> ParseRecommend(std::string_view body) {
-  return ParseOne(body, &QueryReader::ReadRecommend);
+  return ParseSingleQuery(body, &QueryReader::ReadRecommend);
 }
 StatusOr<std::vector<ParsedQuery>> ParseRecommendBatch(std::string_view body,
                                                        const Limits& limits) {
-  return ParseMany(body, limits, &QueryReader::ReadRecommend);
+  return ParseBatchOfQueries(body, limits, &QueryReader::ReadRecommend);
 }
 StatusOr<ParsedQuery> ParseDiscover(std::string_view body) {
-  return ParseOne(body, &QueryReader::ReadDiscover);
+  return ParseSingleQuery(body, &QueryReader::ReadDiscover);
 }
 StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, const Limits& limits) {
-  return ParseMany(body, limits, &QueryReader::ReadDiscover);
+  return ParseBatchOfQueries(body, limits, &QueryReader::ReadDiscover);
 }
 
 StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body) {

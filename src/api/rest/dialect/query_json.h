@@ -22,14 +22,15 @@ struct ParsedQuery {
 
 // Returns a selection that covers the payloads and vectors requested by all queries.
 Select UnionOfSelects(const std::vector<ParsedQuery>& queries);
-// A lookup without a vector name defaults to the vector being searched.
+// If the tree's lookup_from has no vector name, sets it to the name of the vector being searched.
 void SetLookupDefault(gateway::QueryTree* tree);
 
-// …/points/query and …/points/query/batch.
+// Parse the bodies of …/points/query and …/points/query/batch.
 StatusOr<ParsedQuery> ParseQuery(std::string_view body);
 StatusOr<std::vector<ParsedQuery>> ParseQueryBatch(std::string_view body, const Limits& limits);
 
-// The legacy endpoints …/points/search, recommend and discover, and their batch forms.
+// Parse the bodies of the legacy endpoints …/points/search, recommend and discover, and their batch
+// forms.
 StatusOr<ParsedQuery> ParseSearch(std::string_view body);
 StatusOr<std::vector<ParsedQuery>> ParseSearchBatch(std::string_view body, const Limits& limits);
 StatusOr<ParsedQuery> ParseRecommend(std::string_view body);
@@ -50,12 +51,13 @@ struct ParsedGroups {
   VectorSelector vectors;
   std::optional<Lookup> lookup;
 };
-// …/points/query/groups, …/points/search/groups, …/points/recommend/groups.
+// Parse the bodies of …/points/query/groups, …/points/search/groups and …/points/recommend/groups.
 StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body);
 StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body);
 StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body);
 
-// …/points/search/matrix/…: the nearest neighbors of each sampled point within the sample.
+// Parses the body of …/points/search/matrix/…, which finds the nearest neighbors of each sampled
+// point within the sample.
 StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body);
 
 }  // namespace vectron::api::rest

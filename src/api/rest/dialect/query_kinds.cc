@@ -93,7 +93,7 @@ Status ReadSample(JsonReader* json) {
   return name == "random" ? OkStatus() : json->Error("expected random");
 }
 
-// {"naive":{"a":...,"b":...,"c":...}}
+// Reads the "strategy" of a relevance feedback query: {"naive":{"a":...,"b":...,"c":...}}
 Status ReadFeedbackStrategy(JsonReader* json, gateway::FeedbackQuery* query) {
   return json->ReadObject([&](std::string_view outer) -> Status {
     if (outer != "naive") return json->UnknownField(outer);
@@ -134,9 +134,9 @@ Status ReadFeedback(JsonReader* json, gateway::FeedbackQuery* query) {
 }
 
 // Parses the object form of "query", whose members determine the query type.
-class QueryObject {
+class QueryObjectParser {
  public:
-  QueryObject(JsonReader* json, gateway::QueryTree* tree) : json_(json), tree_(tree) {}
+  QueryObjectParser(JsonReader* json, gateway::QueryTree* tree) : json_(json), tree_(tree) {}
 
   Status ReadMember(std::string_view key) {
     Status status;
@@ -192,7 +192,7 @@ class QueryObject {
   JsonReader* const json_;
   gateway::QueryTree* const tree_;
   int kind_count_ = 0;
-  VectorObject vector_{Bm25Role::kQuery};
+  VectorObjectParser vector_{Bm25Role::kQuery};
   std::optional<gateway::Mmr> mmr_;
   std::map<std::string, std::string> defaults_;
 };
@@ -238,7 +238,7 @@ Status ReadQueryValue(JsonReader* json, gateway::QueryTree* tree) {
   if (json->Peek() != Kind::kObject) {
     return ReadVectorInput(json, &tree->query.emplace<gateway::NearestQuery>().vector);
   }
-  QueryObject object(json, tree);
+  QueryObjectParser object(json, tree);
   VECTRON_RETURN_IF_ERROR(
       json->ReadObject([&](std::string_view key) { return object.ReadMember(key); }));
   return object.Finish();

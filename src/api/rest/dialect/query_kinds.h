@@ -12,8 +12,9 @@ namespace vectron::api::rest {
 // selects the query type.
 Status ReadQueryValue(JsonReader* json, gateway::QueryTree* tree);
 
-// Reads one member of a recommend query, which may also be a top-level request. Returns false if
-// `key` is not such a member. Otherwise stores the outcome in `status`.
+// Reads one member of a recommend query, either nested under "query" or at the top level of a
+// legacy request. Returns false if `key` is not such a member. Otherwise stores the outcome in
+// `status`.
 bool TryReadRecommend(JsonReader* json, std::string_view key, gateway::RecommendQuery* query,
                       Status* status);
 // Fails unless the query has at least one example.

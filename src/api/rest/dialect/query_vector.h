@@ -13,7 +13,8 @@
 
 namespace vectron::api::rest {
 
-// Reads an array of numbers, a VectorObject, or the id of a point whose vector is to be used.
+// Reads an array of numbers, a vector object (see VectorObjectParser), or the id of a point whose
+// vector is to be used.
 Status ReadVectorInput(JsonReader* json, gateway::VectorInput* input);
 
 }  // namespace vectron::api::rest

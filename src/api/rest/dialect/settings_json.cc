@@ -65,7 +65,8 @@ Status ReadMember(JsonReader* json, std::string_view key, SettingsPatch* patch) 
   return json->UnknownField(key);
 }
 
-StatusOr<VectorConfig*> Find(const std::string& name, bool is_sparse, CollectionConfig* config) {
+StatusOr<VectorConfig*> FindMutableVector(const std::string& name, bool is_sparse,
+                                          CollectionConfig* config) {
   VECTRON_RETURN_IF_ERROR(FindVectorConfig(*config, name).status());
   for (VectorConfig& vector : config->vectors) {
     if (vector.name == name && vector.is_sparse() == is_sparse) return &vector;
@@ -108,13 +109,15 @@ Status ApplySettingsPatch(const SettingsPatch& patch, cluster::CollectionSetting
     if (!vector.is_sparse()) ApplyIndexSettings(patch.index, &vector);
   }
   for (const auto& [name, change] : patch.vectors) {
-    VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector, Find(name, false, config));
+    VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector,
+                             FindMutableVector(name, /*is_sparse=*/false, config));
     ApplyIndexSettings(change.index, vector);
     // on_disk is ignored for multivectors.
     if (!vector->is_multi()) vector->on_disk = change.on_disk.value_or(vector->on_disk);
   }
   for (const auto& [name, idf_weighting] : patch.idf_weighting) {
-    VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector, Find(name, true, config));
+    VECTRON_ASSIGN_OR_RETURN(VectorConfig * vector,
+                             FindMutableVector(name, /*is_sparse=*/true, config));
     vector->idf_weighting = idf_weighting.value_or(vector->idf_weighting);
   }
   config->replication_factor = patch.replication_factor.value_or(config->replication_factor);

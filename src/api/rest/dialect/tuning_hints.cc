@@ -19,7 +19,8 @@ namespace {
 
 using RawMembers = std::vector<std::pair<std::string, std::string_view>>;
 
-// Returns the members of `json` that are not null, or none if it is not an object.
+// Returns the name and JSON text of each member of `json`, or an empty list if it is not an object.
+// Null members are omitted unless `nulls` is kSets.
 StatusOr<RawMembers> RawMembersOf(std::string_view json, NullMember nulls = NullMember::kRemoves) {
   RawMembers members;
   JsonReader reader(json);
@@ -33,14 +34,15 @@ StatusOr<RawMembers> RawMembersOf(std::string_view json, NullMember nulls = Null
   return members;
 }
 
-std::optional<uint64_t> RawUint(std::string_view json) {
+std::optional<uint64_t> ParseRawUint(std::string_view json) {
   uint64_t number = 0;
   const auto [end, error] = std::from_chars(json.data(), json.data() + json.size(), number);
   if (error != std::errc() || end != json.data() + json.size()) return std::nullopt;
   return number;
 }
 
-// The hints of each group of settings. Other members are effective settings, or are not stored.
+// A settings object, such as "hnsw_config", and the names of its members that are stored as hints.
+// Its other members either take effect in Vectron or are discarded.
 struct HintGroup {
   std::string_view name;
   std::vector<std::string_view> hints;
@@ -60,7 +62,8 @@ const HintGroup kHintGroups[] = {
     {"index", {"full_scan_threshold", "on_disk", "memory", "datatype"}},
 };
 
-// A hint name has the same type in every group.
+// Checks that `value` has the JSON type that the hint `name` requires. The type is the same in
+// every group.
 Status CheckHintType(std::string_view name, std::string_view value) {
   const auto expect = [&](bool is_valid, std::string_view type) {
     return is_valid ? OkStatus() : InvalidArgument(fmt::format("{}: expected {}", name, type));
@@ -83,12 +86,13 @@ Status CheckHintType(std::string_view name, std::string_view value) {
     return expect(reader.ReadDouble(&number).ok() && number >= 0 && number <= 1,
                   "a number from 0 to 1");
   }
-  return expect(RawUint(value).has_value(), "a non-negative integer");
+  return expect(ParseRawUint(value).has_value(), "a non-negative integer");
 }
 
-// Whether responses report this value even without a stored hint. An earlier hint is then removed.
+// Whether responses report this value even without a stored hint. If so, the value is not stored,
+// and any previously stored hint for it is removed.
 bool IsReportedWithoutHint(std::string_view name, std::string_view value) {
-  const uint64_t number = RawUint(value).value_or(0);
+  const uint64_t number = ParseRawUint(value).value_or(0);
   if (name == "m") return number >= kHnswMMin && number <= kHnswMMax;
   if (name == "ef_construct") return number <= kEfConstructionMax;
   return name == "max_optimization_threads" && value == R"("auto")";
@@ -99,77 +103,81 @@ bool IsStoredAsDefault(std::string_view name, std::string_view value) {
   return (name == "on_disk" && value == "false") || (name == "datatype" && value == R"("turbo4")");
 }
 
-// Writes the hints of a request as the members of a patch.
+// Finds the hints in a request body and writes each as a member of the JSON patch for
+// MergeTuningHints.
 class HintCollector {
  public:
   explicit HintCollector(JsonWriter* patch) : patch_(patch) {}
 
-  Status Collection(std::string_view body) {
+  Status CollectFromBody(std::string_view body) {
     VECTRON_ASSIGN_OR_RETURN(const RawMembers members, RawMembersOf(body));
     for (const auto& [name, value] : members) {
-      VECTRON_RETURN_IF_ERROR(CollectionMember(name, value));
+      VECTRON_RETURN_IF_ERROR(CollectTopLevelMember(name, value));
     }
     return OkStatus();
   }
 
  private:
-  Status CollectionMember(const std::string& name, std::string_view value) {
-    if (name == "vectors" || name == "sparse_vectors") return Vectors(value);
-    if (name == "optimizers_config") return Member("config/", "optimizer_config", value);
-    if (name == "quantization") return Member("config/", "quantization_config", value);
-    // Updates have these inside "params", as the response does.
+  Status CollectTopLevelMember(const std::string& name, std::string_view value) {
+    if (name == "vectors" || name == "sparse_vectors") return CollectVectors(value);
+    if (name == "optimizers_config") return CollectMember("config/", "optimizer_config", value);
+    if (name == "quantization") return CollectMember("config/", "quantization_config", value);
+    // A create request has these settings at the top level, but updates and responses have them
+    // inside "params".
     const bool is_param = IsOneOf(name, {"on_disk_payload", "payload", "id_tracker"});
-    return Member(is_param ? "config/params/" : "config/", name, value);
+    return CollectMember(is_param ? "config/params/" : "config/", name, value);
   }
 
-  Status Vectors(std::string_view json) {
+  Status CollectVectors(std::string_view json) {
     VECTRON_ASSIGN_OR_RETURN(RawMembers vectors, RawMembersOf(json));
-    const auto is_size = [](const auto& member) { return RawUint(member.second).has_value(); };
+    const auto is_size = [](const auto& member) { return ParseRawUint(member.second).has_value(); };
     if (std::any_of(vectors.begin(), vectors.end(), is_size)) vectors = {{"", json}};
     for (const auto& [vector, settings] : vectors) {
       VECTRON_ASSIGN_OR_RETURN(const RawMembers members, RawMembersOf(settings));
       for (const auto& [name, value] : members) {
         const std::string prefix = "vectors/" + vector + "/";
-        VECTRON_RETURN_IF_ERROR(IsStoredAsDefault(name, value) ? Hint(prefix, name, value)
-                                                               : Member(prefix, name, value));
+        VECTRON_RETURN_IF_ERROR(IsStoredAsDefault(name, value)
+                                    ? AddHint(prefix, name, value)
+                                    : CollectMember(prefix, name, value));
       }
     }
     return OkStatus();
   }
 
-  Status Member(const std::string& prefix, const std::string& name, std::string_view value) {
-    if (name == "quantization_config") return QuantizationHint(prefix + name, value);
+  Status CollectMember(const std::string& prefix, const std::string& name, std::string_view value) {
+    if (name == "quantization_config") return AddQuantizationHint(prefix + name, value);
     if (IsOneOf(name, {"memory", "on_disk_payload", "rescoring_strategy"}))
-      return Hint(prefix, name, value);
+      return AddHint(prefix, name, value);
     for (const HintGroup& group : kHintGroups) {
       if (group.name != name) continue;
-      const Status status = Group(prefix + name + "/", group, value);
+      const Status status = CollectGroup(prefix + name + "/", group, value);
       return status.ok() ? status : Annotate(status, name);
     }
     return OkStatus();
   }
 
-  Status Group(const std::string& prefix, const HintGroup& group, std::string_view json) {
+  Status CollectGroup(const std::string& prefix, const HintGroup& group, std::string_view json) {
     VECTRON_ASSIGN_OR_RETURN(const RawMembers members, RawMembersOf(json));
     for (const auto& [name, value] : members) {
       if (std::find(group.hints.begin(), group.hints.end(), name) != group.hints.end()) {
-        VECTRON_RETURN_IF_ERROR(Hint(prefix, name, value));
+        VECTRON_RETURN_IF_ERROR(AddHint(prefix, name, value));
       } else if (group.name == "params" && IsOneOf(name, {"payload", "id_tracker"})) {
-        VECTRON_RETURN_IF_ERROR(Member(prefix, name, value));
+        VECTRON_RETURN_IF_ERROR(CollectMember(prefix, name, value));
       }
     }
     return OkStatus();
   }
 
-  Status Hint(const std::string& prefix, const std::string& name, std::string_view value) {
+  Status AddHint(const std::string& prefix, const std::string& name, std::string_view value) {
     const bool is_removed = IsReportedWithoutHint(name, value);
     if (!is_removed) VECTRON_RETURN_IF_ERROR(CheckHintType(name, value));
     patch_->Key(prefix + name).Raw(is_removed ? "null" : value);
     return OkStatus();
   }
 
-  // The object is a single hint, because a new kind of quantization replaces the old one.
-  Status QuantizationHint(const std::string& path, std::string_view json) {
+  // Stores the whole quantization config as a single hint, because a new kind of quantization
+  // replaces the old one.
+  Status AddQuantizationHint(const std::string& path, std::string_view json) {
     VECTRON_ASSIGN_OR_RETURN(const RawMembers kinds, RawMembersOf(json));
     for (const auto& kind : kinds) {
       VECTRON_ASSIGN_OR_RETURN(const RawMembers members, RawMembersOf(kind.second));
@@ -187,7 +195,7 @@ class HintCollector {
 StatusOr<std::string> ReadTuningHints(std::string_view body) {
   std::string patch;
   JsonWriter json(&patch);
-  VECTRON_RETURN_IF_ERROR(HintCollector(&json.Begin('{')).Collection(body));
+  VECTRON_RETURN_IF_ERROR(HintCollector(&json.Begin('{')).CollectFromBody(body));
   json.End('}');
   return patch == "{}" ? std::string() : patch;
 }
@@ -200,7 +208,7 @@ Status MergeTuningHints(std::string_view patch, std::string* stored) {
 }
 
 TuningHints::TuningHints(std::string_view stored) {
-  // Hints have no effect, so the collection is still described if they cannot be read.
+  // Hints have no effect, so unparsable hints are ignored instead of failing the request.
   for (const auto& [path, value] : RawMembersOf(stored).value_or(RawMembers())) {
     values_.emplace(path, value);
   }

@@ -10,12 +10,14 @@
 // clients expect to read back what they set (ADR 66).
 //
 // CollectionAttributes::tuning_hints holds them as a flat JSON object, whose keys are paths in the
-// response: "config/hnsw_config/payload_m" or "vectors/NAME/memory". Names cannot contain '/'.
+// response: "config/hnsw_config/payload_m" or "vectors/NAME/memory". Vector names cannot contain
+// '/'.
 
 namespace vectron::api::rest {
 
 // Extracts the hints from the body of a request that creates or updates a collection. Returns a
-// patch for MergeTuningHints, or INVALID_ARGUMENT for a value that clients could not read back.
+// patch for MergeTuningHints, or INVALID_ARGUMENT for a value of the wrong type, which clients
+// would fail to parse in a later response.
 StatusOr<std::string> ReadTuningHints(std::string_view body);
 
 // Applies `patch` to `stored`. Each is an empty string if it has no hints.

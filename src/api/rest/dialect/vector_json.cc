@@ -49,7 +49,7 @@ StatusOr<QueryVector> EmbedText(const std::string& text, const std::string& mode
   return QueryVector{std::move(embedding.values), std::move(embedding.indices)};
 }
 
-bool VectorObject::TryRead(JsonReader* json, std::string_view key, Status* status) {
+bool VectorObjectParser::TryRead(JsonReader* json, std::string_view key, Status* status) {
   if (key == "indices") {
     has_indices_ = true;
     *status = ReadIndices(json, &indices_);
@@ -72,7 +72,7 @@ bool VectorObject::TryRead(JsonReader* json, std::string_view key, Status* statu
   return true;
 }
 
-StatusOr<QueryVector> VectorObject::Finish(JsonReader* json) {
+StatusOr<QueryVector> VectorObjectParser::Finish(JsonReader* json) {
   if (text_.has_value() || !model_.empty()) return Embed(json);
   if (!has_values_ || !has_indices_) {
     return json->Error("expected 'indices' and 'values', or an array of numbers");
@@ -87,7 +87,7 @@ StatusOr<QueryVector> VectorObject::Finish(JsonReader* json) {
   return QueryVector{std::move(values_), std::move(indices_)};
 }
 
-StatusOr<QueryVector> VectorObject::Embed(JsonReader* json) const {
+StatusOr<QueryVector> VectorObjectParser::Embed(JsonReader* json) const {
   if (!text_.has_value()) return json->Error("'text' is missing");
   StatusOr<QueryVector> vector = EmbedText(*text_, model_, options_, role_);
   const Reason reason = ReasonOf(vector.status());
@@ -98,7 +98,7 @@ StatusOr<QueryVector> VectorObject::Embed(JsonReader* json) const {
 }
 
 StatusOr<QueryVector> ReadVectorObject(JsonReader* json, Bm25Role role) {
-  VectorObject object(role);
+  VectorObjectParser object(role);
   VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
     Status status;
     return object.TryRead(json, key, &status) ? status : json->UnknownField(key);

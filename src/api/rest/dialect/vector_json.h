@@ -20,7 +20,7 @@ namespace vectron::api::rest {
 inline constexpr std::string_view kOnlyTextEmbeddingMessage =
     "only text can be embedded by the server; send the vector instead";
 
-// Sorts the components of a sparse vector. Both lists must have the same length.
+// Sorts the components of a sparse vector by index. Both lists must have the same length.
 void SortByIndex(std::vector<float>* values, std::vector<uint32_t>* indices);
 // Embeds `text` as a sparse vector. `options` is a JSON object, or empty. Returns UNSUPPORTED for
 // any model but qdrant/bm25.
@@ -30,9 +30,9 @@ StatusOr<QueryVector> EmbedText(const std::string& text, const std::string& mode
 // Parses a vector given as a JSON object, in one of two forms:
 // - A sparse vector with unique indices in any order: {"indices":[7,3],"values":[0.5,1]}.
 // - A text to embed as a sparse vector: {"text":"...","model":"qdrant/bm25","options":{...}}.
-class VectorObject {
+class VectorObjectParser {
  public:
-  explicit VectorObject(Bm25Role role) : role_(role) {}
+  explicit VectorObjectParser(Bm25Role role) : role_(role) {}
 
   // Returns false if `key` is not a member of a vector object. Otherwise reads the value and stores
   // the outcome in `status`.
@@ -56,8 +56,8 @@ class VectorObject {
 
 StatusOr<QueryVector> ReadVectorObject(JsonReader* json, Bm25Role role);
 
-// Reads a dense vector ([0.5, 1]), a multivector ([[0.5, 1], [1, 0]]) or a VectorObject.
-// `expected_size` is a capacity hint.
+// Reads a dense vector ([0.5, 1]), a multivector ([[0.5, 1], [1, 0]]) or a vector object (see
+// VectorObjectParser). `expected_size` is a capacity hint.
 Status ReadVector(JsonReader* json, size_t expected_size, NamedVector* vector);
 
 // Reads the vectors of a point: a single unnamed vector, or an object that maps names to vectors.

@@ -38,7 +38,8 @@ Status ReadPayload(JsonReader* json, std::string* payload) {
   return OkStatus();
 }
 
-// Returns the size of the previous point's vector, so that the next one is allocated only once.
+// Returns the size of the second-to-last point's first vector. It is used to reserve capacity for
+// the last point, which is about to be read.
 size_t SizeHint(const std::vector<Point>& points) {
   if (points.size() < 2) return 0;
   const auto& vectors = points[points.size() - 2].vectors;
@@ -94,7 +95,8 @@ Status ReadColumn(JsonReader* json, std::string_view name, std::vector<NamedVect
     const size_t hint = column->empty() ? 0 : column->back().values.size();
     NamedVector& vector = column->emplace_back();
     vector.name = name;
-    // Each vector has a copy of the name, and is later moved into its point.
+    // Charge the decode budget for the copy of the name, and for the second NamedVector that this
+    // one is later moved into.
     VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(name.size() + sizeof(vector)));
     return ReadVector(json, hint, &vector);
   });
@@ -151,9 +153,9 @@ Status ReadBatch(JsonReader* json, std::vector<Point>* points) {
 }
 
 // Parses the points that a request selects, either by id ("points") or by "filter".
-class PointSelection {
+class PointSelectionParser {
  public:
-  explicit PointSelection(JsonReader* json) : json_(json) {}
+  explicit PointSelectionParser(JsonReader* json) : json_(json) {}
 
   // Reads the whole object, calling `visit`(key) for members that are not part of the selection.
   template <typename Visit>
@@ -253,14 +255,14 @@ StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json) {
 }
 
 StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json) {
-  PointSelection points(json);
+  PointSelectionParser points(json);
   VECTRON_RETURN_IF_ERROR(
       points.Read([&](std::string_view key) { return json->UnknownField(key); }));
   return gateway::WriteRequest{DeletePoints{std::move(points.ids)}, std::move(points.filter)};
 }
 
 StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json) {
-  PointSelection points(json);
+  PointSelectionParser points(json);
   VECTRON_RETURN_IF_ERROR(
       points.Read([&](std::string_view key) { return json->UnknownField(key); }));
   return gateway::WriteRequest{ClearPayload{std::move(points.ids)}, std::move(points.filter)};
@@ -268,7 +270,7 @@ StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json) {
 
 StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json) {
   DeleteVectors op;
-  PointSelection points(json);
+  PointSelectionParser points(json);
   VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
     if (key != "vector" && key != "vectors") return json->UnknownField(key);
     return json->ReadArray([&]() -> Status {
@@ -283,7 +285,7 @@ StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json) {
 
 StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json) {
   SetPayload op;
-  PointSelection points(json);
+  PointSelectionParser points(json);
   VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
     if (key == "payload") {
       if (json->Peek() != JsonReader::Kind::kObject) return json->Error("expected an object");
@@ -315,7 +317,7 @@ void MoveTopLevelKeys(DeletePayloadKeys* op) {
 StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json) {
   DeletePayloadKeys op;
   bool has_keys = false;
-  PointSelection points(json);
+  PointSelectionParser points(json);
   VECTRON_RETURN_IF_ERROR(points.Read([&](std::string_view key) -> Status {
     if (key != "keys") return json->UnknownField(key);
     has_keys = true;

@@ -18,18 +18,19 @@ namespace vectron::api::rest {
 inline constexpr std::string_view kKeyInOverwriteMessage =
     "'key' is not supported when overwriting payloads: the whole payload is replaced";
 
-// Moves the paths that have one step to `keys`.
+// Moves single-component paths from `op->paths` to `op->keys`.
 void MoveTopLevelKeys(DeletePayloadKeys* op);
 
 // Parses one write from the next JSON object.
 using WriteParser = StatusOr<gateway::WriteRequest> (*)(JsonReader* json);
 
-// {"points":[{"id","vector","payload"} ...]} or {"batch":{"ids","vectors","payloads"}}, with
-// "update_mode" and "update_filter".
+// Reads {"points":[{"id","vector","payload"} ...]} or {"batch":{"ids","vectors","payloads"}}, with
+// optional "update_mode" and "update_filter".
 StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json);
-// {"points":[{"id","vector"} ...]}, with "update_filter".
+// Reads {"points":[{"id","vector"} ...]}, with an optional "update_filter".
 StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json);
-// This and the following writes select their points with {"points":[ids]} or {"filter":...}.
+// ReadDelete and the Read functions below it expect the points to be selected with {"points":[ids]}
+// or {"filter":...}.
 StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json);
 // Also reads "vector":[names].
 StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json);
