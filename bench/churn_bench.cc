@@ -31,7 +31,8 @@ struct Arguments {
   std::string base;
   std::string queries;
   size_t count = 100'000;
-  // With only 1,000 queries, the error of the recall loss is two thirds of its limit.
+  // 1,000 queries are too few: the standard error of the recall loss would be two thirds of
+  // kRecallLossMax.
   size_t query_limit = 10'000;
   size_t rounds = 10;
   int threads = 1;
@@ -44,33 +45,35 @@ struct Arguments {
 
 // Sleep interval of an idle thread.
 constexpr Duration kIdleSleep = std::chrono::microseconds(200);
+// Consecutive polls without work after which the index is considered idle.
 constexpr int kIdlePolls = 100;
 
 // Pass/fail limits; see Churn::Run.
 constexpr double kRecallLossMax = 0.003;
 constexpr double kRecallLossWhileIngestingMax = 0.005;
 constexpr double kMemoryFactorMax = 1.3;
-// Relative to hnswlib's update time, because machine speeds can differ by a factor of two.
+// The replacement time limit is relative to hnswlib's update time, because machine speeds can
+// differ by a factor of two.
 constexpr double kReplacementFactorMax = 0.25;
 
 // Number of hnswlib updates to time. Each takes about a millisecond.
 constexpr size_t kHnswlibUpdates = 5'000;
 
-struct State {
+struct IndexMeasurement {
   double recall = 0;
   uint64_t memory_bytes = 0;
   std::vector<double> recalls;  // Per-query recall.
 };
 
-struct Loss {
+struct RecallLoss {
   double mean = 0;
   double error = 0;  // Standard error of the mean.
 };
 
 // Returns the mean per-query drop in recall from `before` to `after`.
-Loss ComputeRecallLoss(const State& before, const State& after) {
+RecallLoss ComputeRecallLoss(const IndexMeasurement& before, const IndexMeasurement& after) {
   const auto count = static_cast<double>(before.recalls.size());
-  Loss loss{before.recall - after.recall};
+  RecallLoss loss{before.recall - after.recall};
   double squares = 0;
   for (size_t i = 0; i < before.recalls.size(); ++i) {
     const double deviation = before.recalls[i] - after.recalls[i] - loss.mean;
@@ -95,9 +98,9 @@ class Churn {
     StartBackground();
     const double recall_while_ingesting = Ingest();
     WaitUntilIdle();
-    const State built = Report("built", *index_, 0);
+    const IndexMeasurement built = MeasureAndPrint("built", *index_, 0);
     uint64_t memory_bytes = built.memory_bytes;
-    Loss worst_loss;
+    RecallLoss worst_loss;
     double slowest = 0;
     for (size_t round = 1; round <= arguments_.rounds; ++round) {
       const double start = Seconds(ClockType::kProcess);
@@ -106,13 +109,14 @@ class Churn {
       const double seconds =
           (Seconds(ClockType::kProcess) - start) / static_cast<double>(arguments_.count);
       slowest = std::max(slowest, seconds);
-      const State state = Report(fmt::format("round {}", round), *index_, seconds);
+      const IndexMeasurement state =
+          MeasureAndPrint(fmt::format("round {}", round), *index_, seconds);
       memory_bytes = std::max(memory_bytes, state.memory_bytes);
       // Recall depends on the data, so compare with a fresh index of the same vectors.
       if (round != 1 && round != arguments_.rounds) continue;
-      const Loss now = ComputeRecallLoss(BuildFreshIndex(round), state);
-      fmt::print("loss       {:.4f} +- {:.4f}\n", now.mean, now.error);
-      if (round == 1 || now.mean > worst_loss.mean) worst_loss = now;
+      const RecallLoss round_loss = ComputeRecallLoss(BuildFreshIndex(round), state);
+      fmt::print("loss       {:.4f} +- {:.4f}\n", round_loss.mean, round_loss.error);
+      if (round == 1 || round_loss.mean > worst_loss.mean) worst_loss = round_loss;
     }
     ReplaceWhileSearching();
     StopBackground();
@@ -156,7 +160,7 @@ class Churn {
   }
 
   // Builds and measures a fresh index of the vectors that are live after `round`.
-  State BuildFreshIndex(size_t round) {
+  IndexMeasurement BuildFreshIndex(size_t round) {
     const auto index = MakeIndex();
     const double start = Seconds(ClockType::kProcess);
     for (size_t i = 0; i < arguments_.count; ++i) Put(round * arguments_.count + i, index.get());
@@ -165,7 +169,7 @@ class Churn {
       }
     });
     const double seconds = Seconds(ClockType::kProcess) - start;
-    return Report("rebuilt", *index, seconds / static_cast<double>(arguments_.count));
+    return MeasureAndPrint("rebuilt", *index, seconds / static_cast<double>(arguments_.count));
   }
 
   // Returns the CPU seconds that hnswlib takes to replace one vector, including the repair of its
@@ -193,14 +197,14 @@ class Churn {
     while (index_->Stats().unindexed_vector_count > arguments_.pending_max) index_->LinkPending(64);
   }
 
-  bool Work() { return index_->LinkPending(64) > 0 || index_->Consolidate(); }
+  bool RunIndexingStep() { return index_->LinkPending(64) > 0 || index_->Consolidate(); }
 
   void StartBackground() {
     for (int i = 0; i < arguments_.threads; ++i) {
       background_.push_back(std::make_unique<Thread>("link", ThreadPriority::kNormal, [this] {
         while (!stop_) {
           // Sleep so that idling is not counted as CPU time.
-          if (!Work()) SleepUntil(SystemClock().Now() + kIdleSleep);
+          if (!RunIndexingStep()) SleepUntil(SystemClock().Now() + kIdleSleep);
         }
       }));
     }
@@ -216,7 +220,7 @@ class Churn {
   // because another thread may be doing the work.
   void WaitUntilIdle() {
     for (int idle = 0; idle < kIdlePolls;) {
-      const bool made_progress = Work();
+      const bool made_progress = RunIndexingStep();
       idle = made_progress || index_->Stats().unindexed_vector_count > 0 ? 0 : idle + 1;
       if (!made_progress) SleepUntil(SystemClock().Now() + kIdleSleep);
     }
@@ -269,10 +273,10 @@ class Churn {
     return static_cast<double>(found) / static_cast<double>(truth.size());
   }
 
-  State Report(const std::string& name, const index::VectorIndex& index,
-               double seconds_per_vector) const {
+  IndexMeasurement MeasureAndPrint(const std::string& name, const index::VectorIndex& index,
+                                   double seconds_per_vector) const {
     const index::IndexStats stats = index.Stats();
-    State state{0, stats.memory_bytes, std::vector<double>(queries_.size())};
+    IndexMeasurement state{0, stats.memory_bytes, std::vector<double>(queries_.size())};
     std::atomic<size_t> next{0};
     RunInParallel("recall", arguments_.threads + 1, [&](int) {
       for (size_t i = next++; i < queries_.size(); i = next++) {

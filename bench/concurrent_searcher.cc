@@ -28,8 +28,8 @@ ConcurrentSearcher::ConcurrentSearcher(const index::VectorIndex& index,
                                        const std::vector<std::vector<float>>& queries, uint32_t ef)
     : index_(index), queries_(queries), ef_(ef), thread_("search", ThreadPriority::kNormal, [this] {
         for (size_t i = 0; !stop_; ++i) {
-          if (i % kCheckInterval == 0) CheckOne(i / kCheckInterval);
-          TimeOne(i);
+          if (i % kCheckInterval == 0) CheckRecall(i / kCheckInterval);
+          TimeSearch(i);
         }
       }) {}
 
@@ -51,7 +51,7 @@ std::vector<index::Hit> ConcurrentSearcher::Search(size_t i, bool exact) const {
   return std::move(hits).value();
 }
 
-void ConcurrentSearcher::TimeOne(size_t i) {
+void ConcurrentSearcher::TimeSearch(size_t i) {
   const double wall_start = Seconds(ClockType::kWall);
   const double cpu_start = Seconds(ClockType::kThread);
   Search(i, false);
@@ -59,7 +59,7 @@ void ConcurrentSearcher::TimeOne(size_t i) {
   wall_seconds_.push_back(Seconds(ClockType::kWall) - wall_start);
 }
 
-void ConcurrentSearcher::CheckOne(size_t i) {
+void ConcurrentSearcher::CheckRecall(size_t i) {
   const auto before = Search(i, true);
   const auto hits = Search(i, false);
   const auto after = Search(i, true);
@@ -68,13 +68,13 @@ void ConcurrentSearcher::CheckOne(size_t i) {
   for (const index::Hit& hit : before) {
     if (std::find(after.begin(), after.end(), hit) == after.end()) continue;
     if (hit.distance > farthest) continue;
-    ++expected_;
+    ++expected_count_;
     found_count_ += std::find(hits.begin(), hits.end(), hit) != hits.end();
   }
 }
 
 double ConcurrentSearcher::recall() const {
-  return static_cast<double>(found_count_) / static_cast<double>(expected_);
+  return static_cast<double>(found_count_) / static_cast<double>(expected_count_);
 }
 
 std::string ConcurrentSearcher::Summary() const {
@@ -85,7 +85,8 @@ std::string ConcurrentSearcher::Summary() const {
       "{} searches; CPU us: p50 {:.0f}, p99 {:.0f}; wall us: p50 {:.0f}, p99 {:.0f}; recall@10 "
       "{:.4f} over {} neighbors",
       cpu_seconds_.size(), microseconds(cpu_seconds_, 0.5), microseconds(cpu_seconds_, 0.99),
-      microseconds(wall_seconds_, 0.5), microseconds(wall_seconds_, 0.99), recall(), expected_);
+      microseconds(wall_seconds_, 0.5), microseconds(wall_seconds_, 0.99), recall(),
+      expected_count_);
 }
 
 }  // namespace vectron::bench

@@ -35,8 +35,8 @@ class ConcurrentSearcher {
 
  private:
   std::vector<index::Hit> Search(size_t i, bool exact) const;
-  void TimeOne(size_t i);
-  void CheckOne(size_t i);
+  void TimeSearch(size_t i);
+  void CheckRecall(size_t i);
 
   const index::VectorIndex& index_;
   const std::vector<std::vector<float>>& queries_;
@@ -46,7 +46,7 @@ class ConcurrentSearcher {
   std::vector<double> wall_seconds_;
   std::vector<double> cpu_seconds_;
   size_t found_count_ = 0;
-  size_t expected_ = 0;
+  size_t expected_count_ = 0;
   Thread thread_;  // Declared last because it uses the other members.
 };
 

@@ -18,7 +18,7 @@ Contender BuildVectron(const BuildOptions& options, const DataSet& data,
   index_options.quantization = options.quantization;
   index_options.m = options.m;
   index_options.ef_construction = options.ef_construction;
-  if (!options.scans_small) index_options.scanned_components_max = 0;
+  if (!options.scan_small_indexes) index_options.scanned_components_max = 0;
   auto created = index::VectorIndex::Create(index_options);
   VECTRON_CHECK_OK(created);
   const std::shared_ptr<index::VectorIndex> built = std::move(created).value();
@@ -82,8 +82,9 @@ double QpsAt(const Contender& contender, double recall) {
   for (const SweepPoint& point : contender.points) {
     if (point.recall >= recall) {
       if (before == nullptr || point.recall == before->recall) return point.qps;
-      const double part = (recall - before->recall) / (point.recall - before->recall);
-      return std::exp(std::log(before->qps) + part * (std::log(point.qps) - std::log(before->qps)));
+      const double fraction = (recall - before->recall) / (point.recall - before->recall);
+      return std::exp(std::log(before->qps) +
+                      fraction * (std::log(point.qps) - std::log(before->qps)));
     }
     before = &point;
   }

@@ -42,7 +42,7 @@ struct BuildOptions {
   ClockType clock_type = ClockType::kWall;
   // Whether Vectron scans an index when that is no more expensive than a graph search, as it does
   // in the database.
-  bool scans_small = true;
+  bool scan_small_indexes = true;
 };
 
 // A built index that takes part in the comparison, with its measurements.

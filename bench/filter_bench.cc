@@ -41,7 +41,7 @@ constexpr size_t kChosen = kPlanCount - 1;
 
 constexpr double kRecallMin = 0.95;
 // Limit on the ratio of the chosen plan's latency to that of the fastest plan with enough recall.
-constexpr double kRatioMax = 1.2;
+constexpr double kLatencyRatioMax = 1.2;
 
 bool ContainsDataSet(const index::VectorIndex& index, const DataSet& data) {
   if (index.Stats().live_count != data.count()) return false;
@@ -110,7 +110,7 @@ class Measurement {
       }
     }
     for (size_t p = 0; p < kPlanCount; ++p) {
-      for (const double one : seconds[p]) outcomes[p].microseconds += one * 1e6;
+      for (const double elapsed : seconds[p]) outcomes[p].microseconds += elapsed * 1e6;
       outcomes[p].microseconds /= static_cast<double>(data_.query_count());
     }
     return outcomes;
@@ -192,7 +192,7 @@ bool Report(MatchLayout layout, double selectivity, const Outcomes& outcomes) {
   }
   const double ratio = outcomes[kChosen].microseconds / best;
   const bool recall_ok = outcomes[kChosen].recall >= kRecallMin;
-  const bool passed = recall_ok && ratio <= kRatioMax;
+  const bool passed = recall_ok && ratio <= kLatencyRatioMax;
   fmt::print(" {:>6.2f}x  {}\n", ratio, passed ? "ok" : recall_ok ? "SLOW" : "RECALL");
   std::fflush(stdout);
   return passed;
@@ -200,10 +200,10 @@ bool Report(MatchLayout layout, double selectivity, const Outcomes& outcomes) {
 
 StatusOr<bool> Run(const Arguments& arguments) {
   VECTRON_ASSIGN_OR_RETURN(const DataSet data, ReadDataSet(arguments.files, Metric::kL2));
-  for (const double part : arguments.selectivities) {
-    if (!(part > 0 && part <= 1)) {
+  for (const double selectivity : arguments.selectivities) {
+    if (!(selectivity > 0 && selectivity <= 1)) {
       return InvalidArgument(
-          fmt::format("--selectivity {} must be greater than 0 and at most 1", part));
+          fmt::format("--selectivity {} must be greater than 0 and at most 1", selectivity));
     }
   }
   VECTRON_ASSIGN_OR_RETURN(const auto index, LoadOrBuild(arguments, data));

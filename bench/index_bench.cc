@@ -306,7 +306,7 @@ Status Run(Arguments arguments) {
 
 int main(int argc, char** argv) {
   vectron::bench::Arguments arguments;
-  arguments.build.scans_small = false;
+  arguments.build.scan_small_indexes = false;
   CLI::App app{"Compare the vector index with hnswlib: build time, QPS at equal recall@10, memory"};
   app.add_option("--base", arguments.bases,
                  "vectors (.fvecs or .bvecs); repeat for several data sets");
@@ -343,7 +343,7 @@ int main(int argc, char** argv) {
   app.add_option("--ef-construction", arguments.build.ef_construction, "HNSW ef_construction")
       ->check(CLI::Range(1u, vectron::index::kEfConstructionMax));
   app.add_flag(
-      "--scan-small", arguments.build.scans_small,
+      "--scan-small", arguments.build.scan_small_indexes,
       "let Vectron scan small indexes as the database does, instead of always searching the graph");
   app.add_flag("--skip-hnswlib", arguments.skip_hnswlib, "measure Vectron only");
   app.add_flag("--cpu-time", arguments.cpu_time,
