@@ -66,7 +66,7 @@ class LowBitIndex : public ::testing::TestWithParam<std::pair<Quantization, Metr
   std::vector<Slot> slots_;
 };
 
-TEST_P(LowBitIndex, EveryPlanFindsTheNearestWithExactDistances) {
+TEST_P(LowBitIndex, EveryFilterPlanHasHighRecallAndExactDistances) {
   SearchOptions options;
   EXPECT_GE(Recall(*index_, options), 0.95);
   EXPECT_LT(index_->Stats().fallback_rate, 0.25);
@@ -149,7 +149,7 @@ TEST(LowBitRecall, IsHighOnAdversarialData) {
   struct Case {
     const char* name;
     Metric metric;
-    std::function<float(size_t row, float value, float shared)> change;
+    std::function<float(size_t row, float value, float shared)> transform;
   };
   const Case cases[] = {
       {"varied norms", Metric::kDot,
@@ -164,25 +164,28 @@ TEST(LowBitRecall, IsHighOnAdversarialData) {
   };
   constexpr size_t kGroupCount = 5;
   const testing::Vectors original = testing::ClusteredVectors(1420, kLowBitDimension, 4);
-  for (const Case& each : cases) {
+  for (const Case& test_case : cases) {
     testing::Vectors vectors = original;
     for (size_t row = 0; row < vectors.size(); ++row) {
       for (size_t d = 0; d < kLowBitDimension; ++d) {
-        vectors[row][d] = each.change(row, original[row][d], original[row % kGroupCount][d]);
+        vectors[row][d] =
+            test_case.transform(row, original[row][d], original[row % kGroupCount][d]);
       }
     }
     const testing::Vectors queries(vectors.end() - 20, vectors.end());
     vectors.resize(vectors.size() - queries.size());
-    const auto index = testing::CreateOrDie(LowBitOptions(Quantization::kRabitq1, each.metric));
+    const auto index =
+        testing::CreateOrDie(LowBitOptions(Quantization::kRabitq1, test_case.metric));
     testing::PutAll(*index, vectors);
     testing::LinkAll(*index);
     size_t found_count = 0;
     for (const std::vector<float>& query : queries) {
-      const float last = testing::SearchOrDie(*index, query, {.exact = true}).back().distance;
+      const float kth_distance =
+          testing::SearchOrDie(*index, query, {.exact = true}).back().distance;
       for (const Hit& hit : testing::SearchOrDie(*index, query, {}))
-        found_count += hit.distance <= last;
+        found_count += hit.distance <= kth_distance;
     }
-    EXPECT_GE(found_count, 190u) << each.name;
+    EXPECT_GE(found_count, 190u) << test_case.name;
   }
 }
 

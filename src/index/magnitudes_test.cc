@@ -41,7 +41,7 @@ class Magnitudes : public ::testing::TestWithParam<MagnitudeCase> {
  protected:
   // Returns recall@kK. Also checks that the hits are sorted and that their distances are correct to
   // the extent that a float can represent them.
-  double Check(const VectorIndex& index, const std::vector<float>& query) const {
+  double CheckedRecall(const VectorIndex& index, const std::vector<float>& query) const {
     const Metric metric = GetParam().metric;
     std::vector<double> truth;
     for (const auto& vector : vectors_) truth.push_back(TrueDistance(metric, query, vector));
@@ -79,16 +79,16 @@ TEST_P(Magnitudes, ReturnsNearestFirst) {
                          .quantization = quantization,
                          .m = 6,
                          .ef_construction = 30};
-    const auto scanned = testing::CreateOrDie(options);
-    const auto searched = testing::MakeIndex(options);
-    for (VectorIndex* index : {scanned.get(), searched.get()}) {
+    const auto full_scan_index = testing::CreateOrDie(options);
+    const auto graph_index = testing::MakeIndex(options);
+    for (VectorIndex* index : {full_scan_index.get(), graph_index.get()}) {
       testing::PutAll(*index, vectors_);
       LinkAll(*index);
     }
     double recall = 0;
     for (const auto& query : queries_) {
-      EXPECT_EQ(Check(*scanned, query), 1);
-      recall += Check(*searched, query) / static_cast<double>(queries_.size());
+      EXPECT_EQ(CheckedRecall(*full_scan_index, query), 1);
+      recall += CheckedRecall(*graph_index, query) / static_cast<double>(queries_.size());
     }
     EXPECT_GE(recall, 0.97);
   }

@@ -21,21 +21,21 @@ inline void CopyOut(const T* four, size_t first, size_t count, T* out) {
   for (size_t i = 0; i < 4 && first + i < count; ++i) out[first + i] = four[i];
 }
 
-inline __m128i SumsOf(const __m256i* a) {
+inline __m128i HorizontalSums(const __m256i* a) {
   const __m256i low = _mm256_hadd_epi32(a[0], a[1]);
   const __m256i high = _mm256_hadd_epi32(a[2], a[3]);
   const __m256i all = _mm256_hadd_epi32(low, high);
   return _mm_add_epi32(_mm256_castsi256_si128(all), _mm256_extracti128_si256(all, 1));
 }
 
-inline __m128 SumsOf(const __m256* a) {
+inline __m128 HorizontalSums(const __m256* a) {
   const __m256 low = _mm256_hadd_ps(a[0], a[1]);
   const __m256 high = _mm256_hadd_ps(a[2], a[3]);
   const __m256 all = _mm256_hadd_ps(low, high);
   return _mm_add_ps(_mm256_castps256_ps128(all), _mm256_extractf128_ps(all, 1));
 }
 
-inline __m256i Codes(const std::byte* row, size_t d) {
+inline __m256i LoadCodes(const std::byte* row, size_t d) {
   return _mm256_cvtepu8_epi16(_mm_loadu_si128(reinterpret_cast<const __m128i*>(row + d)));
 }
 
@@ -43,71 +43,72 @@ inline __m256i Load(const int16_t* values, size_t d) {
   return _mm256_loadu_si256(reinterpret_cast<const __m256i*>(values + d));
 }
 
-enum class Form { kL2, kL2Weighted, kDot, kL1Weighted };
+enum class CodeMetric { kL2, kL2Weighted, kDot, kL1Weighted };
 
 // Returns the partial sums for 16 components.
-template <Form kForm>
-inline __m256i Part(__m256i x, __m256i q, const int16_t* weights, size_t d) {
-  if constexpr (kForm == Form::kDot) return _mm256_madd_epi16(x, q);
+template <CodeMetric kMetric>
+inline __m256i PartialSums(__m256i x, __m256i q, const int16_t* weights, size_t d) {
+  if constexpr (kMetric == CodeMetric::kDot) return _mm256_madd_epi16(x, q);
   x = _mm256_sub_epi16(x, q);
-  if constexpr (kForm == Form::kL2) return _mm256_madd_epi16(x, x);
-  if constexpr (kForm == Form::kL1Weighted) x = _mm256_abs_epi16(x);
+  if constexpr (kMetric == CodeMetric::kL2) return _mm256_madd_epi16(x, x);
+  if constexpr (kMetric == CodeMetric::kL1Weighted) x = _mm256_abs_epi16(x);
   const __m256i w = Load(weights, d);
-  return _mm256_madd_epi16(x, kForm == Form::kL1Weighted ? w : _mm256_mullo_epi16(x, w));
+  return _mm256_madd_epi16(x, kMetric == CodeMetric::kL1Weighted ? w : _mm256_mullo_epi16(x, w));
 }
 
 // Two partial sums are added before accumulating, to shorten the dependency chain (docs/adr/0011).
-template <Form kForm, size_t kRows>
-inline void CodeSumsOf(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
-                       size_t padded, uint32_t* sums) {
+template <CodeMetric kMetric, size_t kRows>
+inline void CodeSumsForRows(const int16_t* query, const int16_t* weights,
+                            const std::byte* const* rows, size_t padded, uint32_t* sums) {
   __m256i sum[4] = {};
   for (size_t d = 0; d < padded; d += 32) {
     const __m256i q[2] = {Load(query, d), Load(query, d + 16)};
     for (size_t i = 0; i < kRows; ++i) {
-      const __m256i low = Part<kForm>(Codes(rows[i], d), q[0], weights, d);
-      const __m256i high = Part<kForm>(Codes(rows[i], d + 16), q[1], weights, d + 16);
+      const __m256i low = PartialSums<kMetric>(LoadCodes(rows[i], d), q[0], weights, d);
+      const __m256i high = PartialSums<kMetric>(LoadCodes(rows[i], d + 16), q[1], weights, d + 16);
       sum[i] = _mm256_add_epi32(sum[i], _mm256_add_epi32(low, high));
     }
   }
   alignas(16) uint32_t out[4];
-  _mm_store_si128(reinterpret_cast<__m128i*>(out), SumsOf(sum));
+  _mm_store_si128(reinterpret_cast<__m128i*>(out), HorizontalSums(sum));
   for (size_t i = 0; i < kRows; ++i) sums[i] = out[i];
 }
 
-template <Form kForm>
+template <CodeMetric kMetric>
 inline void CodeSums(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
                      size_t count, size_t padded, uint32_t* sums) {
   for (; count >= 4; count -= 4, rows += 4, sums += 4) {
-    CodeSumsOf<kForm, 4>(query, weights, rows, padded, sums);
+    CodeSumsForRows<kMetric, 4>(query, weights, rows, padded, sums);
   }
   switch (count) {
     case 3:
-      return CodeSumsOf<kForm, 3>(query, weights, rows, padded, sums);
+      return CodeSumsForRows<kMetric, 3>(query, weights, rows, padded, sums);
     case 2:
-      return CodeSumsOf<kForm, 2>(query, weights, rows, padded, sums);
+      return CodeSumsForRows<kMetric, 2>(query, weights, rows, padded, sums);
     case 1:
-      return CodeSumsOf<kForm, 1>(query, weights, rows, padded, sums);
+      return CodeSumsForRows<kMetric, 1>(query, weights, rows, padded, sums);
   }
 }
 
 void L2Codes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
              uint32_t* sums) {
-  CodeSums<Form::kL2>(query, nullptr, rows, count, padded, sums);
+  CodeSums<CodeMetric::kL2>(query, nullptr, rows, count, padded, sums);
 }
 
 void L2WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
                      size_t count, size_t padded, uint32_t* sums) {
-  CodeSums<Form::kL2Weighted>(query, weights, rows, count, padded, sums);
+  CodeSums<CodeMetric::kL2Weighted>(query, weights, rows, count, padded, sums);
 }
 
 void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
               int32_t* sums) {
-  CodeSums<Form::kDot>(query, nullptr, rows, count, padded, reinterpret_cast<uint32_t*>(sums));
+  CodeSums<CodeMetric::kDot>(query, nullptr, rows, count, padded,
+                             reinterpret_cast<uint32_t*>(sums));
 }
 
 void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
                      size_t count, size_t padded, uint32_t* sums) {
-  CodeSums<Form::kL1Weighted>(query, weights, rows, count, padded, sums);
+  CodeSums<CodeMetric::kL1Weighted>(query, weights, rows, count, padded, sums);
 }
 
 // The SAD instruction gives one 64-bit sum per 8 bytes, which fits in 32 bits.
@@ -124,13 +125,13 @@ void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, s
       }
     }
     alignas(16) uint32_t out[4];
-    _mm_store_si128(reinterpret_cast<__m128i*>(out), SumsOf(sum));
+    _mm_store_si128(reinterpret_cast<__m128i*>(out), HorizontalSums(sum));
     CopyOut(out, first, count, sums);
   }
 }
 
 // Loads eight floats starting at `d`, padded with zeros past the end.
-inline __m256 Floats(const float* values, size_t d, size_t dimension) {
+inline __m256 LoadFloats(const float* values, size_t d, size_t dimension) {
   if (d + 8 <= dimension) return _mm256_loadu_ps(values + d);
   const __m256i lane_indexes = _mm256_setr_epi32(0, 1, 2, 3, 4, 5, 6, 7);
   const __m256i mask =
@@ -138,9 +139,9 @@ inline __m256 Floats(const float* values, size_t d, size_t dimension) {
   return _mm256_maskload_ps(values + d, mask);
 }
 
-enum class FloatForm { kL2, kL1, kDot, kDotNorm };
+enum class FloatMetric { kL2, kL1, kDot, kDotNorm };
 
-template <FloatForm kForm>
+template <FloatMetric kMetric>
 inline void FloatSums(const float* query, const std::byte* const* rows, size_t count,
                       size_t dimension, float* sums, float* squares) {
   for (size_t first = 0; first < count; first += 4) {
@@ -148,27 +149,28 @@ inline void FloatSums(const float* query, const std::byte* const* rows, size_t c
     __m256 sum[4] = {};
     __m256 square[4] = {};
     for (size_t d = 0; d < dimension; d += 8) {
-      const __m256 q = Floats(query, d, dimension);
+      const __m256 q = LoadFloats(query, d, dimension);
       for (size_t i = 0; i < 4; ++i) {
-        const __m256 x = Floats(reinterpret_cast<const float*>(four.row[i]), d, dimension);
-        if constexpr (kForm == FloatForm::kL2) {
+        const __m256 x = LoadFloats(reinterpret_cast<const float*>(four.row[i]), d, dimension);
+        if constexpr (kMetric == FloatMetric::kL2) {
           const __m256 difference = _mm256_sub_ps(x, q);
           sum[i] = _mm256_fmadd_ps(difference, difference, sum[i]);
-        } else if constexpr (kForm == FloatForm::kL1) {
+        } else if constexpr (kMetric == FloatMetric::kL1) {
           // Clear the sign bit.
           const __m256 difference = _mm256_andnot_ps(_mm256_set1_ps(-0.0f), _mm256_sub_ps(x, q));
           sum[i] = _mm256_add_ps(sum[i], difference);
         } else {
           sum[i] = _mm256_fmadd_ps(x, q, sum[i]);
         }
-        if constexpr (kForm == FloatForm::kDotNorm) square[i] = _mm256_fmadd_ps(x, x, square[i]);
+        if constexpr (kMetric == FloatMetric::kDotNorm)
+          square[i] = _mm256_fmadd_ps(x, x, square[i]);
       }
     }
     alignas(16) float out[4];
-    _mm_store_ps(out, SumsOf(sum));
+    _mm_store_ps(out, HorizontalSums(sum));
     CopyOut(out, first, count, sums);
-    if constexpr (kForm == FloatForm::kDotNorm) {
-      _mm_store_ps(out, SumsOf(square));
+    if constexpr (kMetric == FloatMetric::kDotNorm) {
+      _mm_store_ps(out, HorizontalSums(square));
       CopyOut(out, first, count, squares);
     }
   }
@@ -176,27 +178,27 @@ inline void FloatSums(const float* query, const std::byte* const* rows, size_t c
 
 void L2Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
               float* distances) {
-  FloatSums<FloatForm::kL2>(query, rows, count, dimension, distances, nullptr);
+  FloatSums<FloatMetric::kL2>(query, rows, count, dimension, distances, nullptr);
 }
 
 void L1Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
               float* distances) {
-  FloatSums<FloatForm::kL1>(query, rows, count, dimension, distances, nullptr);
+  FloatSums<FloatMetric::kL1>(query, rows, count, dimension, distances, nullptr);
 }
 
 void DotFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
                float* products) {
-  FloatSums<FloatForm::kDot>(query, rows, count, dimension, products, nullptr);
+  FloatSums<FloatMetric::kDot>(query, rows, count, dimension, products, nullptr);
 }
 
 void DotNormFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
                    float* products, float* squares) {
-  FloatSums<FloatForm::kDotNorm>(query, rows, count, dimension, products, squares);
+  FloatSums<FloatMetric::kDotNorm>(query, rows, count, dimension, products, squares);
 }
 
 size_t Encode(const float* vector, const float* low, const float* inverse_step, size_t dimension,
               uint8_t* code) {
-  size_t outside = 0;
+  size_t out_of_range = 0;
   size_t d = 0;
   for (; d + 8 <= dimension; d += 8) {
     const __m256 scaled =
@@ -204,7 +206,7 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
                       _mm256_loadu_ps(inverse_step + d));
     const __m256 below = _mm256_cmp_ps(scaled, _mm256_set1_ps(-0.5f), _CMP_LT_OQ);
     const __m256 above = _mm256_cmp_ps(scaled, _mm256_set1_ps(255.5f), _CMP_GT_OQ);
-    outside += static_cast<size_t>(
+    out_of_range += static_cast<size_t>(
         __builtin_popcount(static_cast<unsigned>(_mm256_movemask_ps(_mm256_or_ps(below, above)))));
     const __m256 clipped =
         _mm256_min_ps(_mm256_max_ps(scaled, _mm256_setzero_ps()), _mm256_set1_ps(255.0f));
@@ -214,10 +216,10 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
     _mm_storel_epi64(reinterpret_cast<__m128i*>(code + d), _mm_packus_epi16(words, words));
   }
   if (d < dimension) {
-    outside +=
+    out_of_range +=
         kScalarKernels.encode(vector + d, low + d, inverse_step + d, dimension - d, code + d);
   }
-  return outside;
+  return out_of_range;
 }
 
 FactorSums MeasureFactors(const float* query, const float* low, const float* step,
@@ -226,12 +228,12 @@ FactorSums MeasureFactors(const float* query, const float* low, const float* ste
   __m256 total = _mm256_setzero_ps();
   __m256 offset = _mm256_setzero_ps();
   for (size_t d = 0; d < dimension; d += 8) {
-    const __m256 q = Floats(query, d, dimension);
-    const __m256 product = _mm256_mul_ps(q, Floats(step, d, dimension));
+    const __m256 q = LoadFloats(query, d, dimension);
+    const __m256 product = _mm256_mul_ps(q, LoadFloats(step, d, dimension));
     const __m256 factor = _mm256_andnot_ps(_mm256_set1_ps(-0.0f), product);
     largest = _mm256_max_ps(factor, largest);
     total = _mm256_add_ps(total, factor);
-    offset = _mm256_fmadd_ps(q, Floats(low, d, dimension), offset);
+    offset = _mm256_fmadd_ps(q, LoadFloats(low, d, dimension), offset);
   }
   alignas(32) float lanes[3][8];
   _mm256_store_ps(lanes[0], largest);
@@ -259,8 +261,8 @@ void RoundFactors(const float* query, const float* step, float scale, size_t dim
   kScalarKernels.round_factors(query + d, step + d, scale, dimension - d, factors + d);
 }
 
-// The 16-bit sums over the planes of 32 bytes are at most 2 * 2 * 15 * 128, so they cannot
-// overflow.
+// The 16-bit partial sums for one 32-byte unit cannot overflow. The worst case is 4-bit codes: 2
+// codes per byte * 2 bytes per lane * code 15 * query magnitude 128.
 template <int kBits>
 void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count, size_t bytes,
                 int32_t* sums) {
@@ -285,7 +287,7 @@ void PackedSums(const int8_t* query, const std::byte* const* rows, size_t count,
       }
     }
     alignas(16) int32_t out[4];
-    _mm_store_si128(reinterpret_cast<__m128i*>(out), SumsOf(sum));
+    _mm_store_si128(reinterpret_cast<__m128i*>(out), HorizontalSums(sum));
     CopyOut(out, first, count, sums);
   }
 }

@@ -21,16 +21,16 @@ inline void CopyOut(const T* four, size_t first, size_t count, T* out) {
   for (size_t i = 0; i < 4 && first + i < count; ++i) out[first + i] = four[i];
 }
 
-inline uint8x16_t Codes(const std::byte* row, size_t d) {
+inline uint8x16_t LoadCodes(const std::byte* row, size_t d) {
   return vld1q_u8(reinterpret_cast<const uint8_t*>(row + d));
 }
 
 // Loads 16 query components, which are in 0..255, as bytes.
-inline uint8x16_t Narrow(const int16_t* query, size_t d) {
+inline uint8x16_t LoadQueryBytes(const int16_t* query, size_t d) {
   return vcombine_u8(vqmovun_s16(vld1q_s16(query + d)), vqmovun_s16(vld1q_s16(query + d + 8)));
 }
 
-inline uint16x8_t Weights(const int16_t* weights, size_t d) {
+inline uint16x8_t LoadWeights(const int16_t* weights, size_t d) {
   return vreinterpretq_u16_s16(vld1q_s16(weights + d));
 }
 
@@ -54,7 +54,7 @@ inline void DifferenceSums(const LoadQuery& load_query, const std::byte* const* 
     for (size_t d = 0; d < padded; d += 16) {
       const uint8x16_t q = load_query(d);
       for (size_t i = 0; i < 4; ++i) {
-        sum[i] = add(sum[i], vabdq_u8(Codes(four.row[i], d), q), d);
+        sum[i] = add(sum[i], vabdq_u8(LoadCodes(four.row[i], d), q), d);
       }
     }
     uint32_t out[4];
@@ -65,18 +65,18 @@ inline void DifferenceSums(const LoadQuery& load_query, const std::byte* const* 
 
 void L2Codes(const int16_t* query, const std::byte* const* rows, size_t count, size_t padded,
              uint32_t* sums) {
-  DifferenceSums([&](size_t d) { return Narrow(query, d); }, rows, count, padded, sums,
+  DifferenceSums([&](size_t d) { return LoadQueryBytes(query, d); }, rows, count, padded, sums,
                  [](uint32x4_t sum, uint8x16_t a, size_t) { return AddSquares(sum, a); });
 }
 
 void L2WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
                      size_t count, size_t padded, uint32_t* sums) {
-  DifferenceSums([&](size_t d) { return Narrow(query, d); }, rows, count, padded, sums,
+  DifferenceSums([&](size_t d) { return LoadQueryBytes(query, d); }, rows, count, padded, sums,
                  [&](uint32x4_t sum, uint8x16_t a, size_t d) {
                    const uint16x8_t low = vmovl_u8(vget_low_u8(a));
                    const uint16x8_t high = vmovl_high_u8(a);
-                   sum = MultiplyAdd(sum, low, vmulq_u16(low, Weights(weights, d)));
-                   return MultiplyAdd(sum, high, vmulq_u16(high, Weights(weights, d + 8)));
+                   sum = MultiplyAdd(sum, low, vmulq_u16(low, LoadWeights(weights, d)));
+                   return MultiplyAdd(sum, high, vmulq_u16(high, LoadWeights(weights, d + 8)));
                  });
 }
 
@@ -88,10 +88,10 @@ void L1Codes(const uint8_t* query, const std::byte* const* rows, size_t count, s
 
 void L1WeightedCodes(const int16_t* query, const int16_t* weights, const std::byte* const* rows,
                      size_t count, size_t padded, uint32_t* sums) {
-  DifferenceSums([&](size_t d) { return Narrow(query, d); }, rows, count, padded, sums,
+  DifferenceSums([&](size_t d) { return LoadQueryBytes(query, d); }, rows, count, padded, sums,
                  [&](uint32x4_t sum, uint8x16_t a, size_t d) {
-                   sum = MultiplyAdd(sum, vmovl_u8(vget_low_u8(a)), Weights(weights, d));
-                   return MultiplyAdd(sum, vmovl_high_u8(a), Weights(weights, d + 8));
+                   sum = MultiplyAdd(sum, vmovl_u8(vget_low_u8(a)), LoadWeights(weights, d));
+                   return MultiplyAdd(sum, vmovl_high_u8(a), LoadWeights(weights, d + 8));
                  });
 }
 
@@ -104,7 +104,7 @@ void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count, 
       const int16x8_t low = vld1q_s16(query + d);
       const int16x8_t high = vld1q_s16(query + d + 8);
       for (size_t i = 0; i < 4; ++i) {
-        const uint8x16_t x = Codes(four.row[i], d);
+        const uint8x16_t x = LoadCodes(four.row[i], d);
         sum[i] = MultiplyAdd(sum[i], low, vreinterpretq_s16_u16(vmovl_u8(vget_low_u8(x))));
         sum[i] = MultiplyAdd(sum[i], high, vreinterpretq_s16_u16(vmovl_high_u8(x)));
       }
@@ -116,16 +116,16 @@ void DotCodes(const int16_t* query, const std::byte* const* rows, size_t count, 
 }
 
 // Loads four floats starting at `d`, padded with zeros past the end.
-inline float32x4_t Floats(const float* values, size_t d, size_t dimension) {
+inline float32x4_t LoadFloats(const float* values, size_t d, size_t dimension) {
   if (d + 4 <= dimension) return vld1q_f32(values + d);
   float last[4] = {0, 0, 0, 0};
   for (size_t i = 0; d + i < dimension; ++i) last[i] = values[d + i];
   return vld1q_f32(last);
 }
 
-enum class FloatForm { kL2, kL1, kDot, kDotNorm };
+enum class FloatMetric { kL2, kL1, kDot, kDotNorm };
 
-template <FloatForm kForm>
+template <FloatMetric kMetric>
 inline void FloatSums(const float* query, const std::byte* const* rows, size_t count,
                       size_t dimension, float* sums, float* squares) {
   for (size_t first = 0; first < count; first += 4) {
@@ -133,24 +133,24 @@ inline void FloatSums(const float* query, const std::byte* const* rows, size_t c
     float32x4_t sum[4] = {vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0)};
     float32x4_t square[4] = {vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0)};
     for (size_t d = 0; d < dimension; d += 4) {
-      const float32x4_t q = Floats(query, d, dimension);
+      const float32x4_t q = LoadFloats(query, d, dimension);
       for (size_t i = 0; i < 4; ++i) {
-        const float32x4_t x = Floats(reinterpret_cast<const float*>(four.row[i]), d, dimension);
-        if constexpr (kForm == FloatForm::kL2) {
+        const float32x4_t x = LoadFloats(reinterpret_cast<const float*>(four.row[i]), d, dimension);
+        if constexpr (kMetric == FloatMetric::kL2) {
           const float32x4_t difference = vsubq_f32(x, q);
           sum[i] = vfmaq_f32(sum[i], difference, difference);
-        } else if constexpr (kForm == FloatForm::kL1) {
+        } else if constexpr (kMetric == FloatMetric::kL1) {
           sum[i] = vaddq_f32(sum[i], vabdq_f32(x, q));
         } else {
           sum[i] = vfmaq_f32(sum[i], x, q);
         }
-        if constexpr (kForm == FloatForm::kDotNorm) square[i] = vfmaq_f32(square[i], x, x);
+        if constexpr (kMetric == FloatMetric::kDotNorm) square[i] = vfmaq_f32(square[i], x, x);
       }
     }
     float out[4];
     for (size_t i = 0; i < 4; ++i) out[i] = vaddvq_f32(sum[i]);
     CopyOut(out, first, count, sums);
-    if constexpr (kForm == FloatForm::kDotNorm) {
+    if constexpr (kMetric == FloatMetric::kDotNorm) {
       for (size_t i = 0; i < 4; ++i) out[i] = vaddvq_f32(square[i]);
       CopyOut(out, first, count, squares);
     }
@@ -159,27 +159,27 @@ inline void FloatSums(const float* query, const std::byte* const* rows, size_t c
 
 void L2Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
               float* distances) {
-  FloatSums<FloatForm::kL2>(query, rows, count, dimension, distances, nullptr);
+  FloatSums<FloatMetric::kL2>(query, rows, count, dimension, distances, nullptr);
 }
 
 void L1Floats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
               float* distances) {
-  FloatSums<FloatForm::kL1>(query, rows, count, dimension, distances, nullptr);
+  FloatSums<FloatMetric::kL1>(query, rows, count, dimension, distances, nullptr);
 }
 
 void DotFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
                float* products) {
-  FloatSums<FloatForm::kDot>(query, rows, count, dimension, products, nullptr);
+  FloatSums<FloatMetric::kDot>(query, rows, count, dimension, products, nullptr);
 }
 
 void DotNormFloats(const float* query, const std::byte* const* rows, size_t count, size_t dimension,
                    float* products, float* squares) {
-  FloatSums<FloatForm::kDotNorm>(query, rows, count, dimension, products, squares);
+  FloatSums<FloatMetric::kDotNorm>(query, rows, count, dimension, products, squares);
 }
 
 size_t Encode(const float* vector, const float* low, const float* inverse_step, size_t dimension,
               uint8_t* code) {
-  uint32x4_t outside = vdupq_n_u32(0);  // Accumulates -1 per out-of-range component.
+  uint32x4_t out_of_range = vdupq_n_u32(0);  // Accumulates -1 per out-of-range component.
   size_t d = 0;
   for (; d + 8 <= dimension; d += 8) {
     uint16x4_t words[2];
@@ -189,7 +189,7 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
                                            vld1q_f32(inverse_step + at));
       const uint32x4_t below = vcltq_f32(scaled, vdupq_n_f32(-0.5f));
       const uint32x4_t above = vcgtq_f32(scaled, vdupq_n_f32(255.5f));
-      outside = vaddq_u32(outside, vorrq_u32(below, above));
+      out_of_range = vaddq_u32(out_of_range, vorrq_u32(below, above));
       // If one operand is NaN, these intrinsics return the other.
       const float32x4_t clipped =
           vminnmq_f32(vmaxnmq_f32(scaled, vdupq_n_f32(0)), vdupq_n_f32(255));
@@ -197,7 +197,7 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
     }
     vst1_u8(code + d, vmovn_u16(vcombine_u16(words[0], words[1])));
   }
-  const auto count = static_cast<size_t>(0 - vaddvq_u32(outside));
+  const auto count = static_cast<size_t>(0 - vaddvq_u32(out_of_range));
   return count +
          kScalarKernels.encode(vector + d, low + d, inverse_step + d, dimension - d, code + d);
 }
@@ -208,11 +208,11 @@ FactorSums MeasureFactors(const float* query, const float* low, const float* ste
   float32x4_t total = vdupq_n_f32(0);
   float32x4_t offset = vdupq_n_f32(0);
   for (size_t d = 0; d < dimension; d += 4) {
-    const float32x4_t q = Floats(query, d, dimension);
-    const float32x4_t factor = vabsq_f32(vmulq_f32(q, Floats(step, d, dimension)));
+    const float32x4_t q = LoadFloats(query, d, dimension);
+    const float32x4_t factor = vabsq_f32(vmulq_f32(q, LoadFloats(step, d, dimension)));
     largest = vmaxq_f32(largest, factor);
     total = vaddq_f32(total, factor);
-    offset = vfmaq_f32(offset, q, Floats(low, d, dimension));
+    offset = vfmaq_f32(offset, q, LoadFloats(low, d, dimension));
   }
   return {vmaxvq_f32(largest), vaddvq_f32(total), vaddvq_f32(offset)};
 }

@@ -119,15 +119,15 @@ void DotNormFloats(const float* query, const std::byte* const* rows, size_t coun
 
 size_t Encode(const float* vector, const float* low, const float* inverse_step, size_t dimension,
               uint8_t* code) {
-  size_t outside = 0;
+  size_t out_of_range = 0;
   for (size_t d = 0; d < dimension; ++d) {
     const float scaled = (vector[d] - low[d]) * inverse_step[d];
-    outside += scaled < -0.5f || scaled > 255.5f;
+    out_of_range += scaled < -0.5f || scaled > 255.5f;
     // This comparison order maps NaN (infinity times zero) to 0, as the SIMD kernels do.
     const float clipped = !(scaled > 0.0f) ? 0.0f : scaled > 255.0f ? 255.0f : scaled;
     code[d] = static_cast<uint8_t>(__builtin_rintf(clipped));
   }
-  return outside;
+  return out_of_range;
 }
 
 FactorSums MeasureFactors(const float* query, const float* low, const float* step,

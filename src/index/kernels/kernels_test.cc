@@ -20,8 +20,9 @@ namespace {
 
 constexpr size_t kDimensions[] = {1,  3,  7,   8,   15,  16,   17,   31,
                                   33, 64, 100, 128, 784, 1536, 2047, 65'535};
-// Batch sizes range from 0 to this value.
+// The largest batch size tested.
 constexpr size_t kCountMax = 9;
+// Initial value of the output buffers, to detect writes past the end of a batch.
 constexpr uint32_t kUntouched = 12'345;
 
 size_t Padded(size_t dimension) { return (dimension + 63) / 64 * 64; }
@@ -37,7 +38,7 @@ class EveryIsa : public ::testing::TestWithParam<Isa> {
 INSTANTIATE_TEST_SUITE_P(Kernels, EveryIsa, ::testing::ValuesIn(kIsas),
                          [](const auto& info) { return std::string(IsaName(info.param)); });
 
-// Generators for row components and for query components, which are at most `limit`.
+// Generators for the components of a code row (0..255) and of a query (0..`limit`).
 struct Pattern {
   const char* name;
   std::function<int(Random& random)> code;
@@ -80,7 +81,7 @@ struct CodeRows {
   int At(size_t row, size_t d) const { return static_cast<int>(rows[row][d]); }
 };
 
-// Values stored from the second element on, so that they are also misaligned.
+// A zero-padded array that starts one element into its allocation, so that it is misaligned.
 template <typename T>
 struct Values {
   std::vector<T> memory;
@@ -99,17 +100,17 @@ template <typename Sum>
 void ExpectSums(size_t dimension, const std::string& name,
                 const std::function<void(size_t count, Sum* out)>& sums,
                 const std::function<int64_t(size_t row, size_t d)>& term) {
-  std::vector<int64_t> truth(kCountMax, 0);
+  std::vector<int64_t> expected(kCountMax, 0);
   for (size_t i = 0; i < kCountMax; ++i) {
-    for (size_t d = 0; d < dimension; ++d) truth[i] += term(i, d);
-    ASSERT_LE(truth[i], std::numeric_limits<Sum>::max());
+    for (size_t d = 0; d < dimension; ++d) expected[i] += term(i, d);
+    ASSERT_LE(expected[i], std::numeric_limits<Sum>::max());
   }
   for (size_t count = 0; count <= kCountMax; ++count) {
     std::vector<Sum> out(kCountMax, kUntouched);
     sums(count, out.data());
     for (size_t i = 0; i < kCountMax; ++i) {
       // Nothing is written past the batch.
-      EXPECT_EQ(out[i], i < count ? truth[i] : kUntouched)
+      EXPECT_EQ(out[i], i < count ? expected[i] : kUntouched)
           << dimension << " dimensions, " << name << ", row " << i << " of " << count;
     }
   }
@@ -127,8 +128,8 @@ void ForEachPattern(size_t dimension, int limit,
   }
 }
 
-// Returns two sets of weights within the limits: random ones, and ones that all have the maximum
-// value.
+// Returns two weight vectors that respect `sum_max` and `weight_max`: one random, and one with the
+// largest allowed weight in every dimension.
 std::vector<Values<int16_t>> WeightsOf(size_t dimension, size_t sum_max, int weight_max) {
   Random random(dimension);
   const int max_value =
@@ -204,12 +205,12 @@ TEST_P(EveryIsa, ProductsOfCodesAreExact) {
     const int limit = static_cast<int>(std::min<size_t>(32'767, 8'421'504 / dimension));
     for (const int sign : {1, -1, 0}) {
       ForEachPattern<int16_t>(dimension, limit,
-                              [&](const char* name, const auto& codes, const auto& sizes) {
+                              [&](const char* name, const auto& codes, const auto& magnitudes) {
                                 // Test positive, negative and alternating signs.
                                 size_t next = 0;
                                 const Values<int16_t> query(dimension, [&] {
                                   const size_t d = next++;
-                                  return sizes[d] * (sign != 0 ? sign : d % 2 == 0 ? 1 : -1);
+                                  return magnitudes[d] * (sign != 0 ? sign : d % 2 == 0 ? 1 : -1);
                                 });
                                 ExpectSums<int32_t>(
                                     dimension, name,
@@ -319,15 +320,15 @@ TEST_P(EveryIsa, LongSumsStayAccurate) {
   float norm[2] = {};
   kernels().dot_floats(floats.query(), floats.rows.data(), 1, kDimension, &dot);
   kernels().dot_norm_floats(floats.query(), floats.rows.data(), 1, kDimension, &norm[0], &norm[1]);
-  for (const float one : {dot, norm[0], norm[1]}) EXPECT_NEAR(one, product, product * kErrorMax);
+  for (const float sum : {dot, norm[0], norm[1]}) EXPECT_NEAR(sum, product, product * kErrorMax);
 }
 
-TEST_P(EveryIsa, FloatKernelsOverflowWhereTheSumDoes) {
+TEST_P(EveryIsa, FloatKernelsOverflowWhenExactSumExceedsFloatRange) {
   constexpr float kExtremes[] = {FLT_MAX, -FLT_MAX, 1e19f, -1e19f, 0.0f, -0.0f, FLT_MIN, 1e-45f, 1};
   Random random(6);
   for (const size_t dimension : kDimensions) {
-    const auto one_of_all = [&] { return kExtremes[random.Below(std::size(kExtremes))]; };
-    ExpectFloatKernels(kernels(), FloatRows(dimension, one_of_all), dimension);
+    const auto random_extreme = [&] { return kExtremes[random.Below(std::size(kExtremes))]; };
+    ExpectFloatKernels(kernels(), FloatRows(dimension, random_extreme), dimension);
     for (const float value : kExtremes) {
       ExpectFloatKernels(kernels(), FloatRows(dimension, [&] { return value; }), dimension);
     }
@@ -408,7 +409,7 @@ TEST_P(EveryIsa, FactorsAreMeasuredAndRounded) {
   }
 }
 
-TEST_P(EveryIsa, FactorsThatOverflowAreNotFinite) {
+TEST_P(EveryIsa, OverflowingFactorsGiveInfiniteSums) {
   for (const size_t dimension : {1u, 8u, 17u, 100u}) {
     std::vector<float> query(dimension, 0.0f);
     query.back() = FLT_MAX;

@@ -7,16 +7,16 @@ namespace {
 
 // Each thread starts searching for a free entry at a different index, to reduce cache line
 // contention.
-size_t StartOfThisThread() {
+size_t ThreadStartIndex() {
   static std::atomic<size_t> next{0};
   thread_local const size_t start = next.fetch_add(1, std::memory_order_relaxed);
   return start;
 }
 
-// Readers call this between publishing a guard and reading, and writers between unlinking and
-// checking for guards, so that at least one sees the other. It also orders the subsequent loads,
-// which are only acquires. TSan does not support fences and accepts the ordering of the surrounding
-// atomics.
+// A full memory fence. Readers call it between publishing a guard and reading, and writers between
+// unlinking an object and checking for guards. So either the writer sees the guard or the reader
+// sees the unlinking, even though the reader uses only acquire loads. TSan does not support fences
+// and accepts the ordering of the surrounding atomics.
 void Fence() {
 #ifndef VECTRON_THREAD_SANITIZER
   std::atomic_thread_fence(std::memory_order_seq_cst);
@@ -34,13 +34,13 @@ EpochManager::~EpochManager() {
 }
 
 EpochManager::Guard EpochManager::Enter() const {
-  const size_t start = StartOfThisThread();
+  const size_t start = ThreadStartIndex();
   for (Block* block = &first_;;) {
     for (size_t i = 0; i < kEntriesPerBlock; ++i) {
       std::atomic<uint64_t>& entry = block->entries[(start + i) % kEntriesPerBlock].epoch;
       uint64_t expected = 0;
       if (entry.load(std::memory_order_relaxed) != 0) continue;
-      // A stale epoch is safe; it only delays Passed.
+      // A stale epoch is safe; it only delays reclamation.
       if (!entry.compare_exchange_strong(expected, epoch_.load())) continue;
       // Either Passed sees this entry, or all subsequent reads see the state after the unlinking.
       Fence();

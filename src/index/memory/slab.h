@@ -7,18 +7,20 @@ namespace vectron::index {
 
 // Arrays up to this size use normal pages. They would waste much of their last huge page, and the
 // TLB covers about this much (2,048 normal pages).
-inline constexpr size_t kSmallBytesMax = size_t{8} << 20;
+inline constexpr size_t kSmallArrayBytesMax = size_t{8} << 20;
 inline constexpr size_t kHugePageBytes = size_t{2} << 20;
 inline constexpr size_t kPageBytes = 4096;
-// Approximate size of a slab, and maximum number of slabs per array.
+// Approximate size of a slab.
 inline constexpr size_t kSlabBytes = size_t{16} << 20;
+// Maximum number of slabs per array.
 inline constexpr uint64_t kSlabsMax = uint64_t{1} << 20;
 
 constexpr size_t RoundUp(size_t value, size_t unit) { return (value + unit - 1) / unit * unit; }
 
 // Returns log2 of the number of elements per slab.
 uint32_t SlabShift(size_t stride_bytes);
-// Returns the memory used by an array of `bytes`, rounded up to pages and including its directory.
+// Returns the memory used by an array of `bytes`, rounded up to pages, plus one page for its
+// directory of slab pointers.
 uint64_t FootprintBytes(uint64_t bytes);
 
 // Returns the whole pages within [start, start + bytes) to the OS. They read as zeros and use no

@@ -27,8 +27,8 @@ bool SlabArray::Reserve(uint64_t count) {
   while (slabs_.size() << shift_ < count) {
     if (!AddSlab()) return false;
   }
-  if (!huge_ && count * stride_ > kSmallBytesMax) {
-    huge_ = true;
+  if (!uses_huge_pages_ && count * stride_ > kSmallArrayBytesMax) {
+    uses_huge_pages_ = true;
     // The first slab was mapped without huge pages, in case the array stayed small.
     slabs_.front()->EnableHugePages();
   }

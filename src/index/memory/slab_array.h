@@ -72,7 +72,7 @@ class SlabArray {
   const Slab directory_memory_;
   std::atomic<std::byte*>* const directory_;  // slabs_max_ entries. Null if allocation failed.
   std::vector<std::unique_ptr<Slab>> slabs_;  // Accessed only by Reserve.
-  bool huge_ = false;                         // Accessed only by Reserve.
+  bool uses_huge_pages_ = false;              // Accessed only by Reserve.
   std::atomic<uint64_t> reserved_{0};         // Number of reserved elements.
 };
 
