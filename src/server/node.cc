@@ -600,7 +600,7 @@ Status Node::ListenAll() {
   rest_options.http.cors = api::rest::CorsPolicy(config_.cors_origins);
   rest_options.http.drain_timeout = std::chrono::seconds(config_.drain_seconds);
   rest_options.readiness = [this] { return Readiness(); };
-  memory_.Cap(&rest_options.http.bodies_bytes_max, kQueueDivisor);
+  memory_.Cap(&rest_options.http.total_body_bytes_max, kQueueDivisor);
   memory_.Cap(&rest_options.http.total_response_bytes_max, kQueueDivisor);
   rest_options.decode_budget = decode_budget;
   rest_options.backups = backups_.get();

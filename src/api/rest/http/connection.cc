@@ -22,6 +22,8 @@ namespace http = boost::beast::http;
 constexpr size_t kHeaderReadBytes = 4 << 10;
 // Maximum size of one body read.
 constexpr size_t kReadBytes = 64 << 10;
+// The body and write timeouts apply per this many bytes. Also the chunk size of a streamed request
+// body.
 constexpr size_t kTimerStepBytes = 1 << 20;
 // Responses up to this size are exempt from the limit on buffered responses. The connection limit
 // bounds their total, and health checks must not fail because the server is busy.
@@ -46,11 +48,11 @@ class ConnectionExchange final : public HttpExchange {
       : HttpExchange(std::move(request)),
         loop_(std::move(loop)),
         connection_(std::move(connection)),
-        number_(number) {}
+        request_number_(number) {}
 
   ~ConnectionExchange() override {
     if (streams_response_) {
-      loop_->Dispatch([connection = connection_, number = number_] {
+      loop_->Dispatch([connection = connection_, number = request_number_] {
         if (const auto open = connection.lock()) open->CloseIfIncomplete(number);
       });
     }
@@ -67,15 +69,15 @@ class ConnectionExchange final : public HttpExchange {
   }
 
   StatusOr<std::string> ReadBody() override {
-    return Await<std::string>([number = number_](HttpConnection* connection, auto promise) {
+    return Await<std::string>([number = request_number_](HttpConnection* connection, auto promise) {
       connection->ReadChunk(number, std::move(promise));
     });
   }
 
   Status WriteBody(std::string chunk) override {
     if (chunk.empty()) return OkStatus();
-    auto write = [number = number_, chunk = std::move(chunk)](HttpConnection* connection,
-                                                              auto promise) mutable {
+    auto write = [number = request_number_, chunk = std::move(chunk)](HttpConnection* connection,
+                                                                      auto promise) mutable {
       connection->WriteChunk(number, std::move(chunk), std::move(promise));
     };
     return Await<bool>(std::move(write)).status();
@@ -100,15 +102,15 @@ class ConnectionExchange final : public HttpExchange {
   }
 
   void Send(HttpResponse response) {
-    loop_->Dispatch(
-        [connection = connection_, number = number_, response = std::move(response)]() mutable {
-          if (const auto open = connection.lock()) open->SendResponse(number, std::move(response));
-        });
+    loop_->Dispatch([connection = connection_, number = request_number_,
+                     response = std::move(response)]() mutable {
+      if (const auto open = connection.lock()) open->SendResponse(number, std::move(response));
+    });
   }
 
   const std::shared_ptr<net::EventLoop> loop_;
   const std::weak_ptr<HttpConnection> connection_;
-  const uint64_t number_;
+  const uint64_t request_number_;
   std::atomic<bool> responded_{false};
   std::atomic<bool> streams_response_{false};
 };
@@ -153,22 +155,23 @@ void HttpConnection::OnTimeout() {
 bool HttpConnection::ReserveBodyBytes(size_t bytes) {
   const size_t added = bytes - body_reserved_bytes_;
   body_reserved_bytes_ = bytes;
-  return context_->bodies_bytes.fetch_add(added) + added <= context_->options.bodies_bytes_max;
+  return context_->total_body_bytes.fetch_add(added) + added <=
+         context_->options.total_body_bytes_max;
 }
 
 void HttpConnection::ReleaseBodyBytes() {
-  context_->bodies_bytes.fetch_sub(body_reserved_bytes_);
+  context_->total_body_bytes.fetch_sub(body_reserved_bytes_);
   body_reserved_bytes_ = 0;
 }
 
 bool HttpConnection::ReserveResponseBytes(size_t bytes) {
-  const size_t others = context_->responses_bytes.fetch_add(bytes);
+  const size_t others = context_->total_response_bytes.fetch_add(bytes);
   response_reserved_bytes_ = bytes;
   return others == 0 || others + bytes <= context_->options.total_response_bytes_max;
 }
 
 void HttpConnection::ReleaseResponseBytes() {
-  context_->responses_bytes.fetch_sub(response_reserved_bytes_);
+  context_->total_response_bytes.fetch_sub(response_reserved_bytes_);
   response_reserved_bytes_ = 0;
 }
 
@@ -185,7 +188,8 @@ void HttpConnection::Read(size_t bytes) {
 
 void HttpConnection::OnRead(const Status& status, size_t bytes) {
   is_reading_ = false;
-  // The body of a request that is being handled counts toward the limit until its response.
+  // Do not close while the handler runs: the request body must count toward total_body_bytes_max
+  // until the response is sent.
   if (!status.ok() && state_ != State::kHandling) return Close();
   buffer_.commit(bytes);
   input_ended_ = bytes == 0;
@@ -197,13 +201,13 @@ void HttpConnection::OnRead(const Status& status, size_t bytes) {
     case State::kBody:
       return ParseBody();
     case State::kHandling:
-      // Data is a pipelined request, which stays in the buffer.
+      // Any bytes just read belong to a pipelined request and stay in the buffer.
       if (const auto exchange = exchange_.lock(); exchange && input_ended_)
         exchange->MarkClientGone();
       return;
     case State::kLingering:
       lingered_bytes_ += bytes;
-      return Discard();
+      return DiscardInput();
     default:
       return;
   }
@@ -236,7 +240,7 @@ void HttpConnection::BeginRequest() {
   request_complete_ = false;
   parser_.emplace();
   parser_->header_limit(static_cast<uint32_t>(context_->options.header_bytes_max));
-  parser_->body_limit(boost::none);  // See LimitBody.
+  parser_->body_limit(boost::none);  // See ApplyBodyLimit.
   is_head_ = false;
   origin_.clear();
   SetTimer(context_->options.header_timeout);
@@ -253,14 +257,14 @@ void HttpConnection::ParseHeader() {
   // Record the origin even if the request is rejected, so that a web page can read the error.
   origin_ = ToStd(parser_->get()[http::field::origin]);
   if (error) return OnParseError(error);
-  if (!LimitBody()) return OnParseError(http::error::body_limit);
+  if (!ApplyBodyLimit()) return OnParseError(http::error::body_limit);
   skipped_empty_line_ = false;
   received_at_ = context_->clock->Now();
-  if (!AcceptHeader() || !Authenticate()) return;
+  if (!ValidateHeader() || !Authenticate()) return;
   parser_->is_done() || streams_body_ ? HandleRequest() : BeginBody();
 }
 
-bool HttpConnection::LimitBody() {
+bool HttpConnection::ApplyBodyLimit() {
   const auto& header = parser_->get();
   streams_body_ = !parser_->is_done() && context_->options.streams_body(
                                              ToStd(header.method_string()), ToStd(header.target()));
@@ -294,7 +298,7 @@ bool HttpConnection::SkipEmptyLine() {
   return true;
 }
 
-bool HttpConnection::AcceptHeader() {
+bool HttpConnection::ValidateHeader() {
   const auto& header = parser_->get();
   const size_t host_count = header.count(http::field::host);
   if (host_count > 1 || (host_count == 0 && header.version() >= 11)) {
@@ -356,7 +360,7 @@ void HttpConnection::ParseBody() {
     return RejectRequest(
         MakeError(Reason::kOverloaded,
                   fmt::format("the server is overloaded: buffered request bodies exceed {} bytes",
-                              context_->options.bodies_bytes_max)));
+                              context_->options.total_body_bytes_max)));
   }
   if (streams_body_ && (parser_->is_done() || bytes >= kTimerStepBytes)) return DeliverChunk();
   if (parser_->is_done()) return HandleRequest();
@@ -562,10 +566,10 @@ void HttpConnection::Linger() {
   state_ = State::kLingering;
   stream_->ShutdownSend();
   linger_deadline_ = context_->clock->Now() + kLingerTimeMax;
-  Discard();
+  DiscardInput();
 }
 
-void HttpConnection::Discard() {
+void HttpConnection::DiscardInput() {
   if (input_ended_ || lingered_bytes_ > kLingerBytesMax ||
       context_->clock->Now() > linger_deadline_) {
     return Close();

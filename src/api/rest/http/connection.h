@@ -28,8 +28,8 @@ struct HttpConnectionContext {
   const HttpServerOptions options;
   const HttpHandler handler;
   const Clock* const clock;
-  std::atomic<size_t> bodies_bytes{0};
-  std::atomic<size_t> responses_bytes{0};
+  std::atomic<size_t> total_body_bytes{0};
+  std::atomic<size_t> total_response_bytes{0};
   std::atomic<bool> draining{false};
   std::atomic<bool> allows_keep_alive{true};
 };
@@ -44,9 +44,11 @@ class HttpConnection final : public net::Connection {
 
   // If `admission` is an error, responds with it and closes.
   void Start(const Status& admission);
-  // Sends the response to request number `request`. Ignored unless that request is being handled.
+  // Sends the response to the request whose sequence number is `request`. Ignored unless that
+  // request is being handled.
   void SendResponse(uint64_t request, HttpResponse response);
-  // Implement HttpExchange::ReadBody and WriteBody. On failure, they break the promise.
+  // These two methods implement HttpExchange::ReadBody and WriteBody. On failure, they destroy the
+  // promise without setting a value.
   void ReadChunk(uint64_t request, std::promise<std::string> chunk);
   void WriteChunk(uint64_t request, std::string chunk, std::promise<bool> taken);
   // Closes the connection if the response to `request` still lacks some of its streamed bytes.
@@ -99,11 +101,11 @@ class HttpConnection final : public net::Connection {
   // clients send one after a body (RFC 9112, section 2.2). Returns false if nothing was removed.
   bool SkipEmptyLine();
   // Validates the header. If it is invalid, rejects the request and returns false.
-  bool AcceptHeader();
+  bool ValidateHeader();
   // Returns false if the request was rejected.
   bool Authenticate();
   // Applies the size limit unless the body is streamed. Returns false if it is exceeded.
-  bool LimitBody();
+  bool ApplyBodyLimit();
   // Starts or resumes reading the body, after sending 100 Continue if the client waits for it.
   void BeginBody();
   void ParseBody();
@@ -122,11 +124,13 @@ class HttpConnection final : public net::Connection {
   // Closes the connection, lingering first if the client may still be sending.
   void Finish();
   void Linger();
-  void Discard();
+  void DiscardInput();
 
   // While the server is draining, the timeout is capped at drain_io_timeout.
   void SetTimer(std::chrono::milliseconds timeout);
   void OnTimeout();
+  // Sets this connection's share of the server-wide request body total to `bytes`. Returns false if
+  // the total exceeds the limit.
   bool ReserveBodyBytes(size_t bytes);
   void ReleaseBodyBytes();
   // Adds a response body to the server-wide total. Returns false if that exceeds the limit.
@@ -144,7 +148,7 @@ class HttpConnection final : public net::Connection {
   bool is_reading_ = false;
   bool input_ended_ = false;
   std::optional<Parser> parser_;
-  size_t body_reserved_bytes_ = 0;  // This connection's share of context_->bodies_bytes.
+  size_t body_reserved_bytes_ = 0;  // This connection's share of context_->total_body_bytes.
   size_t body_timer_bytes_ = 0;     // Body size when the timer was last set.
   uint64_t request_number_ = 0;
   std::weak_ptr<HttpExchange> exchange_;  // The request being handled.
@@ -161,9 +165,10 @@ class HttpConnection final : public net::Connection {
 
   std::string out_head_;
   std::string out_body_;
-  size_t out_written_bytes_ = 0;        // Head and body combined.
-  size_t response_reserved_bytes_ = 0;  // This connection's share of context_->responses_bytes.
-  uint64_t streamed_bytes_left_ = 0;    // Not yet provided by the handler.
+  size_t out_written_bytes_ = 0;  // Head and body combined.
+  size_t response_reserved_bytes_ =
+      0;                              // This connection's share of context_->total_response_bytes.
+  uint64_t streamed_bytes_left_ = 0;  // Not yet provided by the handler.
   std::optional<OutgoingChunk> outgoing_chunk_;
   TimePoint write_deadline_;
   size_t lingered_bytes_ = 0;

@@ -9,7 +9,7 @@ namespace vectron::api::rest {
 namespace {
 
 // The response headers that pages may read.
-constexpr std::string_view kExposed =
+constexpr std::string_view kExposeHeadersLine =
     "Access-Control-Expose-Headers: Vectron-Session, Retry-After, Allow\r\n";
 // Number of seconds for which a browser may cache a preflight result.
 constexpr std::string_view kMaxAge = "7200";
@@ -28,13 +28,13 @@ std::string CorsPolicy::HeaderLines(std::string_view origin) const {
   if (origins_.empty()) return {};
   // Browsers do not accept credentials with a wildcard. Only an explicitly listed origin can
   // therefore act for a user who is logged in at a reverse proxy.
-  if (allows_all_) return fmt::format("Access-Control-Allow-Origin: *\r\n{}", kExposed);
+  if (allows_all_) return fmt::format("Access-Control-Allow-Origin: *\r\n{}", kExposeHeadersLine);
   // Caches must not reuse a response across origins, or for requests without one.
   constexpr std::string_view kVary = "Vary: Origin\r\n";
   if (!Allows(origin)) return std::string(kVary);
   return fmt::format(
       "Access-Control-Allow-Origin: {}\r\nAccess-Control-Allow-Credentials: true\r\n{}{}", origin,
-      kExposed, kVary);
+      kExposeHeadersLine, kVary);
 }
 
 std::optional<HttpResponse> CorsPolicy::HandlePreflight(const HttpRequest& request,

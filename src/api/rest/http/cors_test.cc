@@ -11,8 +11,8 @@ namespace {
 using ::testing::HasSubstr;
 using ::testing::Not;
 
-constexpr char kApp[] = "Origin: https://app.example\r\n";
-constexpr char kOther[] = "Origin: https://other.example\r\n";
+constexpr char kAppOrigin[] = "Origin: https://app.example\r\n";
+constexpr char kOtherOrigin[] = "Origin: https://other.example\r\n";
 constexpr char kPreflightHeaders[] =
     "Access-Control-Request-Method: PUT\r\n"
     "Access-Control-Request-Headers: api-key,content-type\r\n";
@@ -33,27 +33,27 @@ class CorsTest : public RestFixture {
 
 TEST_F(CorsTest, AllowsNoOriginByDefault) {
   StartWith({});
-  EXPECT_THAT(Do("GET", "/", {}, kApp).head, Not(HasSubstr("Access-Control")));
-  const Response preflight = Preflight(kApp);
+  EXPECT_THAT(Do("GET", "/", {}, kAppOrigin).head, Not(HasSubstr("Access-Control")));
+  const Response preflight = Preflight(kAppOrigin);
   EXPECT_EQ(preflight.status, 204);
   EXPECT_THAT(preflight.head, Not(HasSubstr("Access-Control")));
 }
 
 TEST_F(CorsTest, AllowsOnlyListedOrigins) {
   StartWith({"http://localhost:3000", "https://app.example"});
-  const Response preflight = Preflight(kApp);
+  const Response preflight = Preflight(kAppOrigin);
   EXPECT_EQ(preflight.status, 204);
   EXPECT_EQ(preflight.Header("Access-Control-Allow-Origin"), "https://app.example");
   EXPECT_EQ(preflight.Header("Access-Control-Allow-Credentials"), "true");
   EXPECT_THAT(preflight.Header("Access-Control-Allow-Methods"), HasSubstr("PUT, PATCH, DELETE"));
   EXPECT_EQ(preflight.Header("Access-Control-Allow-Headers"), "api-key,content-type");
   EXPECT_EQ(preflight.Header("Access-Control-Max-Age"), "7200");
-  const Response get_response = Do("GET", "/", {}, kApp);
+  const Response get_response = Do("GET", "/", {}, kAppOrigin);
   EXPECT_EQ(get_response.Header("Access-Control-Allow-Origin"), "https://app.example");
   EXPECT_THAT(get_response.Header("Access-Control-Expose-Headers"), HasSubstr("Vectron-Session"));
   EXPECT_EQ(get_response.Header("Vary"), "Origin");
 
-  for (const std::string origin : {kOther, "Origin: null\r\n", ""}) {
+  for (const std::string origin : {kOtherOrigin, "Origin: null\r\n", ""}) {
     EXPECT_THAT(Preflight(origin).head, Not(HasSubstr("Access-Control"))) << origin;
     const Response disallowed = Do("GET", "/", {}, origin);
     EXPECT_EQ(disallowed.status, 200);
@@ -64,7 +64,8 @@ TEST_F(CorsTest, AllowsOnlyListedOrigins) {
 
 TEST_F(CorsTest, WildcardDoesNotAllowCredentials) {
   StartWith({"*"});
-  for (const Response& response : {Preflight(kOther), Do("GET", "/", {}, kOther), Do("GET", "/")}) {
+  for (const Response& response :
+       {Preflight(kOtherOrigin), Do("GET", "/", {}, kOtherOrigin), Do("GET", "/")}) {
     EXPECT_EQ(response.Header("Access-Control-Allow-Origin"), "*");
     EXPECT_THAT(response.head, Not(HasSubstr("Credentials")));
   }
@@ -72,10 +73,10 @@ TEST_F(CorsTest, WildcardDoesNotAllowCredentials) {
 
 TEST_F(CorsTest, ErrorResponsesHaveCorsHeaders) {
   StartWith({"*"});
-  EXPECT_EQ(Do("OPTIONS", "/nowhere", {}, std::string(kApp) + kPreflightHeaders).status, 204);
-  const std::string bad_expect = std::string(kApp) + "Expect: unknown\r\n";
+  EXPECT_EQ(Do("OPTIONS", "/nowhere", {}, std::string(kAppOrigin) + kPreflightHeaders).status, 204);
+  const std::string bad_expect = std::string(kAppOrigin) + "Expect: unknown\r\n";
   for (const Response& response :
-       {Do("GET", "/nowhere", {}, kApp), Do("GET", "/", {}, bad_expect)}) {
+       {Do("GET", "/nowhere", {}, kAppOrigin), Do("GET", "/", {}, bad_expect)}) {
     EXPECT_GE(response.status, 400);
     EXPECT_EQ(response.Header("Access-Control-Allow-Origin"), "*");
   }
@@ -83,7 +84,7 @@ TEST_F(CorsTest, ErrorResponsesHaveCorsHeaders) {
 
 TEST_F(CorsTest, RequestTooLargeResponseHasCorsHeaders) {
   StartWith({"https://app.example"});
-  client_->Send(std::string("PUT /collections/c HTTP/1.1\r\nHost: x\r\n") + kApp +
+  client_->Send(std::string("PUT /collections/c HTTP/1.1\r\nHost: x\r\n") + kAppOrigin +
                 "Content-Length: 99999999999\r\n\r\n");
   const Response response = client_->Read();
   EXPECT_EQ(response.status, 413);
@@ -102,9 +103,9 @@ TEST_F(CorsTest, RejectsCrossOriginWriteWithoutContentType) {
     return client_->Read().status;
   };
   EXPECT_EQ(send(""), 200);
-  EXPECT_EQ(send(kOther), 415);
-  EXPECT_EQ(send(std::string(kOther) + "Content-Type: text/plain\r\n"), 415);
-  EXPECT_EQ(send(std::string(kOther) + "Content-Type: application/json\r\n"), 200);
+  EXPECT_EQ(send(kOtherOrigin), 415);
+  EXPECT_EQ(send(std::string(kOtherOrigin) + "Content-Type: text/plain\r\n"), 415);
+  EXPECT_EQ(send(std::string(kOtherOrigin) + "Content-Type: application/json\r\n"), 200);
 }
 
 }  // namespace

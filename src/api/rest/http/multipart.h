@@ -18,8 +18,8 @@ class MultipartFieldReader {
   MultipartFieldReader(std::string_view boundary, std::string field, ChunkSource body);
 
   // Returns the next chunk of the field's value. At its end, consumes the rest of the body and
-  // returns an empty chunk. Errors: those of the body, and INVALID_ARGUMENT if it is malformed,
-  // lacks the field or has over 64 KiB of other data.
+  // returns an empty chunk. Propagates errors from reading the body. Returns INVALID_ARGUMENT if
+  // the form is malformed, lacks the field or has over 64 KiB of other data.
   StatusOr<std::string> Read();
 
  private:

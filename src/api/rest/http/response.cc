@@ -29,7 +29,7 @@ std::optional<std::string> RetryAfterSeconds(int http_code, const ErrorDetails& 
   return std::nullopt;
 }
 
-int CodeOf(const Status& status, const ErrorDetails& details) {
+int ResponseCodeOf(const Status& status, const ErrorDetails& details) {
   for (const auto& [key, value] : details) {
     if (key == kInvalidFieldDetail) return 422;
   }
@@ -114,7 +114,7 @@ HttpResponse MakeOkResponse(std::string result, double seconds, std::string_view
 HttpResponse MakeErrorResponse(const Status& status, double seconds, std::string_view result) {
   const ErrorDetails details = DetailsOf(status);
   HttpResponse response;
-  response.status = CodeOf(status, details);
+  response.status = ResponseCodeOf(status, details);
   response.body = "{\"result\":";
   response.body.append(result);
   response.body.append(",\"status\":");

@@ -46,9 +46,10 @@ Status HttpServer::Start() {
     auto connection = std::make_shared<HttpConnection>(context_, loop, std::move(stream));
     loop->Post([connection = std::move(connection), admission] { connection->Start(admission); });
   };
-  const net::ListenerOptions listening{.listen = context_->options.listen,
-                                       .connections_max = context_->options.connections_max};
-  VECTRON_ASSIGN_OR_RETURN(listener_, net::Listener::Start(listening, loops_[0].get(), on_accept));
+  const net::ListenerOptions listener_options{.listen = context_->options.listen,
+                                              .connections_max = context_->options.connections_max};
+  VECTRON_ASSIGN_OR_RETURN(listener_,
+                           net::Listener::Start(listener_options, loops_[0].get(), on_accept));
   port_ = listener_->port();
   return OkStatus();
 }

@@ -31,10 +31,10 @@ struct HttpServerOptions {
   size_t header_bytes_max = 16 << 10;  // Exceeding it returns 431.
   size_t body_bytes_max = 64 << 20;    // Exceeding it returns 413.
   // Limit on the total body size of all requests being read or handled. Exceeding it returns 429.
-  size_t bodies_bytes_max = 512 << 20;
+  size_t total_body_bytes_max = 512 << 20;
   // Limit on the total size of responses that clients have not read yet. A response over 64 KiB
-  // that exceeds it is replaced by a 429, unless it is the only one. Errors are always sent,
-  // because they may report the outcome of a write.
+  // that would exceed the limit is replaced by a 429, unless no other response is buffered. Errors
+  // are always sent, because they may report the outcome of a write.
   size_t total_response_bytes_max = 512 << 20;
 
   // An idle connection is closed after this time.
@@ -61,7 +61,8 @@ struct HttpServerOptions {
       [](std::string_view, std::string_view) { return false; };
 
   // Called on a server thread before the body is read. Must not block. An error becomes the
-  // response, after which the connection is closed. Otherwise, the request carries the result.
+  // response, after which the connection is closed. Otherwise, the session is stored in
+  // HttpRequest::session.
   std::function<StatusOr<std::shared_ptr<auth::Session>>(const HttpHead&)> authenticate = nullptr;
 
   // Called on a server thread for each response that the server generates itself, without the
@@ -97,8 +98,8 @@ class HttpServer {
 
   // Stops accepting connections, closes idle ones, waits up to drain_timeout for requests in
   // flight, closes the remaining connections and joins the threads. Only fully received requests
-  // get that long: a client that sends or reads too slowly for drain_io_timeout is disconnected.
-  // Exchanges may outlive the server.
+  // get the full drain_timeout: a client that sends or reads too slowly for drain_io_timeout is
+  // disconnected. Exchanges may outlive the server.
   void Stop();
 
  private:

@@ -257,7 +257,7 @@ TEST_F(HttpServerTest, RejectsOversizedBodyWithReadableError) {
 }
 
 TEST_F(HttpServerTest, LimitsTotalSizeOfBufferedBodies) {
-  Start({.body_bytes_max = 1 << 20, .bodies_bytes_max = 1 << 20});
+  Start({.body_bytes_max = 1 << 20, .total_body_bytes_max = 1 << 20});
   auto first = Connect();
   ASSERT_TRUE(first->Send(MakeRequest("PUT", "/defer", std::string(600 << 10, 'x'))));
   const HttpExchangePtr deferred = WaitForDeferred();
