@@ -33,7 +33,8 @@ Status MergeWithBudget(const RequestOptions& options, const Merge& merge) {
   return ChargeWorkOrFail(0);
 }
 
-// The ids to fetch. `id` prevents fetching them from a different collection with the same name.
+// The points to read in the fetch phase. The collection `id` prevents reading them from a different
+// collection with the same name.
 struct FetchTarget {
   std::string collection;
   CollectionId id;
@@ -505,14 +506,14 @@ Status ScrollOperation::Validate(const cluster::CollectionInfo& info, const Limi
 void ScrollOperation::Begin(Core&, const CollectionView& collection) {
   sent_query_ = query_;
   AddIndexOptions(collection->payload_schema, &sent_query_.filter);
-  // A page may end early to stay within the budget. A query stage cannot, because it has no next
-  // page.
+  // A page may end early to stay within the memory budget. A scroll that is a stage of a query must
+  // not, because the query does not request further pages.
   if (options.origin != RequestOptions::Origin::kQuery) {
     page_memory_bytes_max_ =
         options.budget->memory_bytes_left() / 2 / collection->shards.size() + 1;
   }
   // A point may stop matching the filter before it is fetched, so filtered scrolls in id order skip
-  // the fetch phase. Ordered scrolls detect this by comparing versions.
+  // the fetch phase. Ordered scrolls keep it and detect modified points by comparing versions.
   fetch_records_ = collection->shards.size() > 1 && select_.includes_content() &&
                    (query_.filter.empty() || IsOrdered(query_)) && attempt_ < kAttemptCountMax;
 }

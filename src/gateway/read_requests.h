@@ -91,7 +91,7 @@ class SearchOperation : public OperationBase {
 
   cluster::SharedQueries queries_;
   cluster::SharedQueries sent_queries_ = queries_;  // With the current attempt's index options.
-  std::vector<uint32_t> ef_search_;
+  std::vector<uint32_t> ef_search_;  // One value per vector config of the collection.
   Select select_;
   Reply<SearchReport> reply_;
   int attempt_ = 1;
@@ -107,9 +107,9 @@ class GetOperation : public OperationBase {
 
   GetOperation(std::string collection, std::vector<PointId> ids, Select select,
                RequestOptions options, Callback<RecordsReport> done);
-  // Marks this as the fetch phase of a search or scroll on collection `collection_id`, whose ids
-  // are already valid and charged. It fails with UNAVAILABLE if the name now refers to another
-  // collection.
+  // Marks this as the fetch phase of a search or scroll on collection `collection_id`, so the point
+  // ids are not validated or counted against the memory budget again. The fetch fails with
+  // UNAVAILABLE if the collection name now refers to another collection.
   void MarkAsFetchPhase(CollectionId collection_id, ReadSources first_phase_sources) {
     source_collection_ = collection_id;
     sources = std::move(first_phase_sources);

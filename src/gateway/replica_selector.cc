@@ -8,7 +8,8 @@ namespace {
 
 // The weight of a new sample in a node's average latency is 1 / kLatencySmoothing.
 constexpr int kLatencySmoothing = 8;
-// A read goes to a remote node instead of the local one only if that is this many times faster.
+// A read goes to a remote node instead of the local one only if the remote node is this many times
+// faster.
 constexpr int kRemoteSpeedupMin = 2;
 
 bool IsServing(const cluster::ShardReplica& replica) {

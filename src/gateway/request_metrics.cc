@@ -51,11 +51,11 @@ RequestMetrics::RequestMetrics(MetricsRegistry* registry, const Clock* clock)
     succeeded_[i] = &requests_.Add({{"operation", kOperationNames[i]}, {"reason", "OK"}});
     seconds_[i] = &seconds.Add({{"operation", kOperationNames[i]}}, LatencyBuckets());
   }
-  partial_ = &prometheus::BuildCounter()
-                  .Name("vectron_gateway_partial_searches_total")
-                  .Help("Searches that returned results without some of the shards.")
-                  .Register(*registry)
-                  .Add({});
+  partial_searches_ = &prometheus::BuildCounter()
+                           .Name("vectron_gateway_partial_searches_total")
+                           .Help("Searches that returned results without some of the shards.")
+                           .Register(*registry)
+                           .Add({});
 }
 
 void RequestMetrics::Finished(Operation operation, TimePoint start, const Status& status) {

@@ -46,13 +46,13 @@ class RequestMetrics {
   TimePoint Now() const { return clock_->Now(); }
   void Finished(Operation operation, TimePoint start, const Status& status);
   void Retried(const Status& cause);
-  void RecordPartialSearch() { partial_->Increment(); }
+  void RecordPartialSearch() { partial_searches_->Increment(); }
 
  private:
   const Clock* const clock_;
   prometheus::Family<prometheus::Counter>& requests_;
   prometheus::Family<prometheus::Counter>& retries_;
-  prometheus::Counter* partial_ = nullptr;
+  prometheus::Counter* partial_searches_ = nullptr;
   std::array<prometheus::Counter*, kOperationCount> succeeded_{};
   std::array<prometheus::Histogram*, kOperationCount> seconds_{};
 };
@@ -65,8 +65,8 @@ class Reply {
       : metrics_(metrics), operation_(operation), start_(metrics->Now()), done_(std::move(done)) {}
 
   void operator()(StatusOr<T> result) { Respond(std::move(result), OkStatus()); }
-  // Like operator(), but records a successful `result` as `outcome`. For reports that contain their
-  // own status.
+  // Like operator(), but if `result` is OK, records the status `outcome` in the metrics. Use this
+  // for reports that contain their own status.
   void Respond(StatusOr<T> result, const Status& outcome) {
     metrics_->Finished(operation_, start_, result.ok() ? outcome : result.status());
     done_(std::move(result));

@@ -6,7 +6,7 @@
 namespace vectron::gateway {
 
 enum class RetryAction {
-  kFinal,    // Do not retry. It is futile or up to the client.
+  kFinal,    // Return the error. A retry would fail again, or is the client's decision.
   kRetry,    // Resend the part, possibly to another replica.
   kReroute,  // Refresh the cluster map, then resend the part.
 };

@@ -11,7 +11,7 @@ namespace {
 using std::chrono::milliseconds;
 
 // How long placement may hold a watch open when the map does not change.
-constexpr Duration kWatchTime = std::chrono::seconds(30);
+constexpr Duration kWatchTimeout = std::chrono::seconds(30);
 constexpr Duration kBackoffMin = milliseconds(20);
 constexpr Duration kBackoffMax = milliseconds(250);
 constexpr Duration kPeriodicRefreshTimeout = std::chrono::seconds(2);
@@ -52,7 +52,7 @@ void RoutingTable::Start() {
 void RoutingTable::Stop() {
   MutexLock lock(mutex_);
   stopped_ = true;
-  while (calls_ > 0) idle_.Wait(mutex_);
+  while (active_calls_ > 0) idle_.Wait(mutex_);
 }
 
 CachedMap RoutingTable::Cached() const {
@@ -108,7 +108,7 @@ void RoutingTable::Watch() {
   if (!BeginCall()) return;
   const cluster::ClusterMapPtr map = Map();
   options_.placement->WatchMap(map == nullptr ? 0 : map->version,
-                               options_.clock->Now() + kWatchTime,
+                               options_.clock->Now() + kWatchTimeout,
                                [weak = weak_from_this()](StatusOr<cluster::ClusterMapPtr> result) {
                                  if (auto self = weak.lock()) self->OnWatched(std::move(result));
                                });
@@ -175,13 +175,13 @@ cluster::ClusterMapPtr RoutingTable::Install(CachedMap update) {
 bool RoutingTable::BeginCall() {
   MutexLock lock(mutex_);
   if (stopped_) return false;
-  ++calls_;
+  ++active_calls_;
   return true;
 }
 
 void RoutingTable::EndCall() {
   MutexLock lock(mutex_);
-  if (--calls_ == 0) idle_.NotifyAll();
+  if (--active_calls_ == 0) idle_.NotifyAll();
 }
 
 }  // namespace vectron::gateway

@@ -45,9 +45,9 @@ struct CachedMap {
   }
 };
 
-// The gateway's cached cluster map, kept up to date by a watch on placement, and from other nodes
-// while that fails. The cache may be stale at any time. Workers reject requests routed with an old
-// epoch, and RefreshIfStale then fetches a newer map. Thread-safe.
+// The gateway's cached cluster map, kept up to date by a watch on placement, or by polling other
+// nodes while the watch fails. The cache may be stale at any time. Workers reject requests routed
+// with an old epoch, and RefreshIfStale then fetches a newer map. Thread-safe.
 class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
  public:
   // The pointers must remain valid until Stop() returns.
@@ -84,7 +84,8 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
   // Refreshes the map periodically. The watch is not enough to bound staleness, because the member
   // that serves it may itself be behind.
   void RefreshPeriodically();
-  // Caches `update`, except for a map that is not newer, and returns the cached map.
+  // Stores `update.is_placement_down`, and `update.map` if it is newer than the cached map. Returns
+  // the cached map.
   cluster::ClusterMapPtr Install(CachedMap update);
   // BeginCall and EndCall bracket each call to placement. BeginCall returns false once the table is
   // stopped.
@@ -99,7 +100,7 @@ class RoutingTable : public std::enable_shared_from_this<RoutingTable> {
   // The cached map includes every change made before this time.
   std::optional<TimePoint> confirmed_at_ ABSL_GUARDED_BY(mutex_);
   bool stopped_ ABSL_GUARDED_BY(mutex_) = false;
-  int calls_ ABSL_GUARDED_BY(mutex_) = 0;
+  int active_calls_ ABSL_GUARDED_BY(mutex_) = 0;
   Duration watch_backoff_ ABSL_GUARDED_BY(mutex_);
 };
 
