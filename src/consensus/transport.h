@@ -13,8 +13,9 @@ namespace vectron::consensus {
 // The interface between hosts on different nodes. A transport provides these guarantees:
 //
 // - Messages may be lost, duplicated, delayed or reordered. They are never altered, and the
-//   transport verifies that they come from node `from`. Raft retransmits, so a full queue drops new
-//   messages, or all of them, instead of blocking. Loss and reordering only affect performance.
+//   transport verifies that they come from node `from`. Raft retransmits, so a full send queue
+//   drops the new messages, or all queued ones, instead of blocking. Loss and reordering only
+//   affect performance.
 // - A broken connection is reported immediately, after all messages received on it, so that
 //   leadership can fail over within milliseconds. Nothing from that connection is delivered
 //   afterwards. The host itself detects peers that hang without disconnecting.
@@ -50,7 +51,8 @@ class TransportReceiver {
  public:
   virtual ~TransportReceiver() = default;
 
-  // Called with empty `messages` whenever part of a large message has arrived.
+  // Delivers messages from node `from`. Also called with empty `messages` whenever part of a large
+  // message has arrived, which shows that the sender is alive.
   virtual void OnMessages(NodeId from, std::vector<GroupMessage> messages) = 0;
 
   // Called when `from` starts sending a snapshot of size `bytes`. Returns the directory for its
@@ -77,7 +79,7 @@ class Transport {
   // callback of every snapshot has been called or destroyed.
   virtual void SetReceiver(TransportReceiver* receiver) = 0;
 
-  // Sends one round's messages for `to`, in order. Never blocks.
+  // Sends a batch of messages to node `to`, in order. Never blocks.
   virtual void Send(NodeId to, std::vector<GroupMessage> messages) = 0;
 
   // Sends a snapshot. Never blocks. `transfer.dir` must exist until `done` is called or destroyed.

@@ -30,10 +30,10 @@ StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options,
     VECTRON_ASSIGN_OR_RETURN(const EntryBlock block, log.Read(options.group, index, index, 0));
     const auto entry = EntryReader(index, block.bytes).Next();
     if (!entry.has_value()) return Corruption("a membership change is malformed");
-    const Status applied_change = node->ApplyMembershipChange(entry->data);
+    const Status status = node->ApplyMembershipChange(entry->data);
     // A rejected change is a no-op on every replica.
-    if (!applied_change.ok() && ReasonOf(applied_change) != Reason::kInvalidArgument) {
-      return applied_change;
+    if (!status.ok() && ReasonOf(status) != Reason::kInvalidArgument) {
+      return status;
     }
   }
   return node;
@@ -41,7 +41,7 @@ StatusOr<std::unique_ptr<RawNode>> ReplayMembership(const GroupOptions& options,
 
 // Returns the changes that leave `survivor` as the only member. Each changes one member, because
 // joint consensus would need the lost voters.
-std::vector<std::string> ChangesTo(const Member& survivor, const Membership& from) {
+std::vector<std::string> ChangesToSoleMember(const Member& survivor, const Membership& from) {
   std::vector<std::string> changes;
   if (from.IsJoint()) changes.emplace_back();  // An empty change leaves the joint configuration.
   changes.push_back(RawNode::EncodeAddition(survivor));
@@ -56,24 +56,26 @@ std::vector<std::string> ChangesTo(const Member& survivor, const Membership& fro
 Status UnsafeRecover(const GroupOptions& options, NodeId node, LogIndex applied,
                      const LogStore& log, GroupLogState* state, LocalMembership* local,
                      LogBatch* batch) {
-  VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<RawNode> members,
+  VECTRON_ASSIGN_OR_RETURN(const std::unique_ptr<RawNode> raw_node,
                            ReplayMembership(options, applied, log, *state, local->membership));
-  if (!members->membership().HasReplica(options.successor_of)) {
+  if (!raw_node->membership().HasReplica(options.successor_of)) {
     return InvalidArgument(
         fmt::format("cannot recover from replica {} of group {}: it is not a member",
                     options.successor_of.value(), options.group.value()));
   }
   const LogIndex old_last_index = state->last_index;
-  const Term last = state->term_runs.empty() ? state->truncated_term : state->term_runs.back().term;
-  const Term term(std::max(state->hard_state.term, last).value() + 1);
+  const Term last_term =
+      state->term_runs.empty() ? state->truncated_term : state->term_runs.back().term;
+  const Term term(std::max(state->hard_state.term, last_term).value() + 1);
   std::string block;
-  for (const std::string& change : ChangesTo({options.self, node, false}, members->membership())) {
-    VECTRON_RETURN_IF_ERROR(members->ApplyMembershipChange(change));
+  for (const std::string& change :
+       ChangesToSoleMember({options.self, node, false}, raw_node->membership())) {
+    VECTRON_RETURN_IF_ERROR(raw_node->ApplyMembershipChange(change));
     state->last_index = Next(state->last_index);
     state->conf_changes.push_back(state->last_index);
     AppendEntry({state->last_index, term, EntryType::kConfChangeV2, "", change}, &block);
   }
-  const Membership& final_membership = members->membership();
+  const Membership& final_membership = raw_node->membership();
   VECTRON_CHECK(final_membership.voters == std::vector{options.self} &&
                 final_membership.nodes.size() == 1);
   VECTRON_LOG_WARN(

@@ -33,7 +33,7 @@ class AggregationOperation : public OperationBase {
 
  private:
   AggregationQuery query_;
-  AggregationQuery sent_query_;  // With the current attempt's index options.
+  AggregationQuery sent_query_;  // `query_` as sent to the shards in the current attempt.
   Reply<AggregationReport> reply_;
   uint32_t limit_ = 0;  // The number of facet values to keep. 0 means all.
 };

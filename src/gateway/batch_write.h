@@ -21,9 +21,9 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
               RequestOptions options, Callback<WriteReport> done);
 
 struct BatchReport {
-  std::vector<WriteReport> done;
-  Status status;       // The error of the first operation that failed, or OK.
-  SessionToken token;  // Covers everything committed, even by a failed operation.
+  std::vector<WriteReport> done;  // The reports of the operations that succeeded, in order.
+  Status status;                  // The error of the first operation that failed, or OK.
+  SessionToken token;             // Covers everything committed, even by a failed operation.
 };
 using CallbackWrapper = std::function<Callback<WriteReport>(Callback<WriteReport>)>;
 // Runs `requests` in order and stops at the first failure. Each is a separate write that sees the

@@ -44,7 +44,7 @@ consensus::Transport* MemoryNetwork::TransportOf(NodeId node) {
 }
 
 void MemoryNetwork::SetReceiver(NodeId node, TransportReceiver* receiver) {
-  MutexLock delivery(delivery_);
+  MutexLock delivery(delivery_mutex_);
   receivers_[node] = receiver;
   MutexLock lock(mutex_);
   if (receiver != nullptr) {
@@ -117,7 +117,7 @@ bool MemoryNetwork::IsCut(NodeId from, NodeId to) const {
 }
 
 void MemoryNetwork::Deliver(Packet packet) {
-  MutexLock delivery(delivery_);
+  MutexLock delivery(delivery_mutex_);
   bool cut = receivers_[packet.to] == nullptr;
   bool is_response_lost = false;  // Applies to snapshots only.
   {
@@ -228,7 +228,7 @@ void MemoryNetwork::Crash(NodeId node) {
   }
   for (const auto& done : aborted_transfers)
     done(MakeError(Reason::kUnavailable, "the peer crashed"));
-  MutexLock delivery(delivery_);
+  MutexLock delivery(delivery_mutex_);
   for (const auto& [peer, receiver] : receivers_) {
     if (peer != node && receiver != nullptr) receiver->OnPeerLost(node);
   }

@@ -49,15 +49,15 @@ class MemoryNetwork {
   void Heal();
   void SetLoss(int percent);
   // Delivers snapshots but reports failure to their senders.
-  void DropSnapshotResponses(bool lost);
+  void DropSnapshotResponses(bool drop);
   // Simulates a crash of `node`. Drops its packets in both directions and breaks its peers'
   // connections to it.
   void Crash(NodeId node);
 
-  // Returns the time of the next delivery.
+  // Returns the time at which the next packet is due.
   TimePoint NextDelivery() const;
 
-  // Counts group messages only, not host-level messages.
+  // Counts the messages of Raft groups, but not those addressed to kHostGroup.
   uint64_t message_count() const;
   uint64_t snapshot_count() const;
   // Hash of all delivered messages in order. Identical runs have the same hash.
@@ -80,7 +80,7 @@ class MemoryNetwork {
                     std::function<void(Status)> done);
   void SetReceiver(NodeId node, consensus::TransportReceiver* receiver);
   void Deliver(Packet packet);
-  Status DeliverSnapshot(Packet* packet) ABSL_EXCLUSIVE_LOCKS_REQUIRED(delivery_);
+  Status DeliverSnapshot(Packet* packet) ABSL_EXCLUSIVE_LOCKS_REQUIRED(delivery_mutex_);
   bool IsCut(NodeId from, NodeId to) const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   TimePoint DueTime() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
@@ -88,8 +88,8 @@ class MemoryNetwork {
   const Clock* const clock_;
 
   // Held during calls to a receiver, so that it can be unregistered safely.
-  Mutex delivery_;
-  std::map<NodeId, consensus::TransportReceiver*> receivers_ ABSL_GUARDED_BY(delivery_);
+  Mutex delivery_mutex_;
+  std::map<NodeId, consensus::TransportReceiver*> receivers_ ABSL_GUARDED_BY(delivery_mutex_);
 
   mutable Mutex mutex_;
   std::map<NodeId, std::unique_ptr<NodeTransport>> transports_ ABSL_GUARDED_BY(mutex_);

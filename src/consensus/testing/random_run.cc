@@ -76,10 +76,10 @@ RandomRun::~RandomRun() { is_crashing_ = true; }
 
 std::optional<std::string> RandomRun::Run() {
   const TimePoint end = cluster_->clock().Now() + kFaultPhaseDuration;
-  next_fault_ = cluster_->clock().Now() + RandomDuration(500);
+  next_fault_time_ = cluster_->clock().Now() + RandomDuration(500);
   while (!failure_.has_value() && cluster_->clock().Now() < end) {
-    if (cluster_->clock().Now() >= next_fault_) {
-      next_fault_ = cluster_->clock().Now() + RandomDuration(pause_ms_max_);
+    if (cluster_->clock().Now() >= next_fault_time_) {
+      next_fault_time_ = cluster_->clock().Now() + RandomDuration(fault_interval_ms_max_);
       InjectFault();
     }
     Step();
@@ -88,8 +88,8 @@ std::optional<std::string> RandomRun::Run() {
   if (!failure_.has_value()) CheckResponsiveness();
   if (!failure_.has_value()) CheckHibernation();
   if (!failure_.has_value()) CheckWrites();
-  // A real state machine skips the linearizability check, because reads then come from a
-  // TestMachine whose state survives simulated crashes.
+  // The linearizability check is skipped with a real state machine, because reads then come from
+  // the wrapping TestMachine, whose state survives simulated crashes.
   if (!failure_.has_value() && sut_ == nullptr) CheckHistory();
   if (!failure_.has_value() && sut_ != nullptr) CheckAgainstModel();
   return failure_;
@@ -100,8 +100,8 @@ RandomRun::Stats RandomRun::GetStats() const {
           cluster_->network().snapshot_count(), cluster_->network().message_count()};
 }
 
-void RandomRun::Fail(const std::string& what) {
-  if (!failure_.has_value()) failure_ = what;
+void RandomRun::Fail(const std::string& message) {
+  if (!failure_.has_value()) failure_ = message;
 }
 
 Duration RandomRun::RandomDuration(uint64_t ms_max) {
@@ -128,15 +128,15 @@ void RandomRun::Step() {
   });
   for (const Fault& fault : expired) fault.undo();
   for (Client& client : clients_) {
-    if (client.is_waiting || client.next > now) continue;
+    if (client.is_waiting || client.next_request_time > now) continue;
     if (!is_recovering_ && random_.Below(3) == 0) Read();
     if (!is_recovering_ || !client.attempts.empty()) Write(&client);
   }
   cluster_->Run(kStep);
-  Check();
+  CheckInvariants();
 }
 
-void RandomRun::Check() {
+void RandomRun::CheckInvariants() {
   for (const int node : cluster_->Nodes()) {
     if (!cluster_->IsUp(node)) continue;
     const auto status = cluster_->host(node).GetStatus(kGroup);
@@ -179,7 +179,7 @@ void RandomRun::OnApply(const CommittedEntry& entry) {
                      entry.index.value(), first.command, first.term.value(), entry.command,
                      entry.term.value()));
   }
-  if (rejected_.contains(std::string(entry.command))) {
+  if (rejected_commands_.contains(std::string(entry.command))) {
     Fail(fmt::format("'{:.20}' was rejected but applied", entry.command));
   }
 }
@@ -221,7 +221,7 @@ void RandomRun::Write(Client* client) {
 void RandomRun::OnWritten(Client* client, const std::string& command,
                           const StatusOr<Applied>& result) {
   client->is_waiting = false;
-  client->next = cluster_->clock().Now() + RandomDuration(30);
+  client->next_request_time = cluster_->clock().Now() + RandomDuration(30);
   if (result.ok()) {
     acknowledged_index_ = std::max(acknowledged_index_, result->index);
     const auto [point, value] = TestMachine::PointWriteOf({client->session, client->sequence});
@@ -230,7 +230,7 @@ void RandomRun::OnWritten(Client* client, const std::string& command,
     responses_[result->index] = result->result;
     acknowledged_.push_back(std::exchange(client->attempts, {}));
   } else if (!is_crashing_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
-    rejected_.insert(command);
+    rejected_commands_.insert(command);
   }
 }
 
@@ -238,21 +238,22 @@ void RandomRun::Read() {
   const int node = RandomNode();
   if (node == 0) return;
   const LogIndex acknowledged = acknowledged_index_;
-  const LogIndex read = read_index_;
-  const auto check = [this, node, acknowledged, read, begin = ++event_count_](LogIndex index) {
+  const LogIndex already_read = highest_read_index_;
+  const auto check = [this, node, acknowledged, already_read,
+                      begin = ++event_count_](LogIndex index) {
     const TestMachine::Points points = cluster_->machine(node, kGroup).points();
     const int64_t end = ++event_count_;
     for (size_t point = 0; point < points.size(); ++point) {
       history_[point].push_back({history::Operation::Kind::kRead, points[point], begin, end});
     }
     const LogIndex seen = cluster_->machine(node, kGroup).AppliedIndex();
-    if (index < acknowledged || seen < std::max(index, read)) {
-      Fail(
-          fmt::format("a read at node {} got read index {} and saw index {}, but index {} was "
-                      "acknowledged and index {} was already read",
-                      node, index.value(), seen.value(), acknowledged.value(), read.value()));
+    if (index < acknowledged || seen < std::max(index, already_read)) {
+      Fail(fmt::format(
+          "a read at node {} got read index {} and saw index {}, but index {} was "
+          "acknowledged and index {} was already read",
+          node, index.value(), seen.value(), acknowledged.value(), already_read.value()));
     }
-    read_index_ = std::max(read_index_, seen);
+    highest_read_index_ = std::max(highest_read_index_, seen);
   };
   if (const auto index = cluster_->host(node).TryReadIndex(kGroup)) check(*index);
   cluster_->host(node).ReadIndex(kGroup, cluster_->clock().Now() + RandomDuration(2000),
@@ -283,7 +284,7 @@ bool RandomRun::IsHealthy() const {
     if (client.is_waiting || !client.attempts.empty()) return false;
   }
   const int leader = cluster_->LeaderOf(kGroup);
-  if (leader == 0 || pending_changes_ > 0) return false;
+  if (leader == 0 || pending_membership_changes_ > 0) return false;
   const GroupStatus leader_status = *cluster_->host(leader).GetStatus(kGroup);
   std::set<ReplicaId> members;
   for (const Member& member : leader_status.members) {
@@ -297,13 +298,13 @@ bool RandomRun::IsHealthy() const {
       return false;
     }
   }
-  // A removed replica must learn of its removal if any of its peers still exists. A replica that
-  // was removed before it learned that it was added keeps waiting until it is destroyed.
+  // A removed replica must report `is_removed` if any of its peers still exists. The exception is a
+  // replica that was removed before it applied its own addition: it waits until it is destroyed.
   for (const int node : cluster_->Nodes()) {
     const ReplicaId replica = cluster_->ReplicaOn(node, kGroup);
     if (replica == ReplicaId() || members.contains(replica)) continue;
     const GroupStatus status = *cluster_->host(node).GetStatus(kGroup);
-    const bool has_others =
+    const bool has_peers =
         std::any_of(status.members.begin(), status.members.end(), [&](const Member& member) {
           return cluster_->ReplicaOn(NodeOf(member), kGroup) == member.replica &&
                  member.replica != replica;
@@ -311,7 +312,7 @@ bool RandomRun::IsHealthy() const {
     const bool was_member =
         std::any_of(status.members.begin(), status.members.end(),
                     [&](const Member& member) { return member.replica == replica; });
-    if (has_others && was_member && !status.is_removed) return false;
+    if (has_peers && was_member && !status.is_removed) return false;
   }
   return true;
 }
@@ -415,14 +416,14 @@ void RandomRun::CheckAgainstModel() {
 void RandomRun::ChooseFaultKinds() {
   for (int kind = 0; kind <= static_cast<int>(Kind::kIdlePeriod); ++kind) {
     const uint64_t weight = random_.Below(2) * random_.Below(6);
-    kinds_.insert(kinds_.end(), weight, static_cast<Kind>(kind));
+    fault_kinds_.insert(fault_kinds_.end(), weight, static_cast<Kind>(kind));
   }
-  kinds_.push_back(Kind::kCrash);
-  kinds_.push_back(Kind::kChangeMembers);
-  constexpr uint64_t kPauses[] = {50, 200, 600};
-  pause_ms_max_ = kPauses[random_.Below(3)];
-  constexpr uint64_t kFaults[] = {300, 1500, 5000};
-  fault_ms_max_ = kFaults[random_.Below(3)];
+  fault_kinds_.push_back(Kind::kCrash);
+  fault_kinds_.push_back(Kind::kChangeMembers);
+  constexpr uint64_t kFaultIntervalsMs[] = {50, 200, 600};
+  fault_interval_ms_max_ = kFaultIntervalsMs[random_.Below(3)];
+  constexpr uint64_t kFaultDurationsMs[] = {300, 1500, 5000};
+  fault_duration_ms_max_ = kFaultDurationsMs[random_.Below(3)];
   if (random_.Below(2) == 0) return;
   durations_ = {.log = RandomDuration(20),
                 .apply = RandomDuration(50),
@@ -447,18 +448,18 @@ int RandomRun::PickVictim() {
 void RandomRun::OnRareEvent(int node) {
   if (is_recovering_ || random_.Below(2) == 0) return;
   victim_ = node;
-  next_fault_ = std::min(next_fault_, cluster_->clock().Now() + RandomDuration(50));
+  next_fault_time_ = std::min(next_fault_time_, cluster_->clock().Now() + RandomDuration(50));
 }
 
 void RandomRun::InjectFault() {
   const int node = PickVictim();
   if (node == 0) return;
   const int leader = cluster_->LeaderOf(kGroup);
-  const Kind kind = kinds_[random_.Below(kinds_.size())];
+  const Kind kind = fault_kinds_[random_.Below(fault_kinds_.size())];
   if (kind <= Kind::kSlow && WouldLoseQuorum(node) && random_.Below(5) > 0) return ChangeMembers();
   switch (kind) {
     case Kind::kCrash:
-      return CrashFor(node, RandomDuration(fault_ms_max_));
+      return CrashFor(node, RandomDuration(fault_duration_ms_max_));
     case Kind::kCrashAll:
       for (const int victim : cluster_->Nodes()) CrashFor(victim, RandomDuration(500));
       return;
@@ -471,7 +472,7 @@ void RandomRun::InjectFault() {
     case Kind::kSlow:
       return SlowDown(node);
     case Kind::kStaleLeader:
-      // Create a stale leader that does not know yet that it is partitioned.
+      // Partition the leader while it has uncommitted writes and possibly a membership change.
       if (leader == 0) return;
       ChangeMembers();
       WriteBurst(leader);
@@ -486,13 +487,15 @@ void RandomRun::InjectFault() {
       return ChangeMembers();
     case Kind::kFlush:
       cluster_->machine(node, kGroup).RequestFlush();
-      return random_.Below(2) == 0 ? CrashFor(node, RandomDuration(fault_ms_max_)) : void();
+      return random_.Below(2) == 0 ? CrashFor(node, RandomDuration(fault_duration_ms_max_))
+                                   : void();
     case Kind::kBurst:
       return WriteBurst(node);
     case Kind::kIdlePeriod:
       // Let the group hibernate before the next event.
-      next_fault_ = cluster_->clock().Now() + seconds(1) + RandomDuration(1000);
-      for (Client& client : clients_) client.next = next_fault_ + RandomDuration(1000);
+      next_fault_time_ = cluster_->clock().Now() + seconds(1) + RandomDuration(1000);
+      for (Client& client : clients_)
+        client.next_request_time = next_fault_time_ + RandomDuration(1000);
   }
 }
 
@@ -500,18 +503,18 @@ bool RandomRun::WouldLoseQuorum(int node) const {
   std::set<int> faulty = {node};
   for (const Fault& fault : faults_) faulty.insert(fault.node);
   int voters = 0;
-  int left = 0;
+  int healthy_voters = 0;
   for (const Member& member : current_members_) {
     if (member.learner) continue;
     ++voters;
-    if (!faulty.contains(NodeOf(member))) ++left;
+    if (!faulty.contains(NodeOf(member))) ++healthy_voters;
   }
-  return 2 * left <= voters;
+  return 2 * healthy_voters <= voters;
 }
 
 void RandomRun::ScheduleUndo(int node, std::function<void()> undo) {
   faults_.push_back(
-      {node, cluster_->clock().Now() + RandomDuration(fault_ms_max_), std::move(undo)});
+      {node, cluster_->clock().Now() + RandomDuration(fault_duration_ms_max_), std::move(undo)});
 }
 
 void RandomRun::Isolate(int node) {
@@ -556,7 +559,7 @@ void RandomRun::WriteBurst(int node) {
             acknowledged_.push_back({command});
             responses_[result->index] = result->result;
           } else if (!is_crashing_ && ReasonOf(result.status()) != Reason::kOutcomeUnknown) {
-            rejected_.insert(command);
+            rejected_commands_.insert(command);
           }
         });
   }
@@ -597,7 +600,7 @@ int RandomRun::FindSpareNode(const std::vector<Member>& members) {
 
 void RandomRun::ChangeMembers() {
   const int leader = cluster_->LeaderOf(kGroup);
-  if (leader == 0 || pending_changes_ >= 3) return;
+  if (leader == 0 || pending_membership_changes_ >= 3) return;
   const GroupStatus status = *cluster_->host(leader).GetStatus(kGroup);
   std::vector<Member> members = status.members;
   const auto is_learner = [](const Member& member) { return member.learner; };
@@ -612,15 +615,15 @@ void RandomRun::ChangeMembers() {
     members.erase(members.begin() + static_cast<std::ptrdiff_t>(random_.Below(members.size())));
   }
   const std::string target = FormatMembers(members);
-  // The outcome of the change is observable only if this membership has never occurred before.
+  // Whether the change took effect can be checked only if `target` has never occurred before.
   const bool is_new = ++requested_memberships_[target] == 1 && !memberships_.contains(target);
   rejected_memberships_.erase(target);
-  ++pending_changes_;
+  ++pending_membership_changes_;
   cluster_->host(leader).ChangeMembers(
       kGroup, {members, status.members_index},
       cluster_->clock().Now() + milliseconds(200) + RandomDuration(3000),
       [this, target, is_new](const StatusOr<LogIndex>& result) {
-        --pending_changes_;
+        --pending_membership_changes_;
         if (is_crashing_) return;
         if (result.ok()) {
           expected_memberships_.push_back(target);

@@ -54,7 +54,7 @@ class RandomRun {
     std::vector<std::string> attempts;  // Commands sent for the current write.
     int64_t begin = 0;                  // `event_count_` at the first attempt.
     bool is_waiting = false;
-    TimePoint next;
+    TimePoint next_request_time;
   };
   // An injected fault that is undone at `end`.
   struct Fault {
@@ -75,12 +75,12 @@ class RandomRun {
     return static_cast<int>(member.node.value());
   }
 
-  void Fail(const std::string& what);
+  void Fail(const std::string& message);
   void Step();
-  void Check();
+  void CheckInvariants();
   void OnApply(const consensus::CommittedEntry& entry);
   Duration RandomDuration(uint64_t ms_max);
-  int RandomNode();  // Returns a running node, or 0 if there is none.
+  int RandomNode();  // Returns a running node with a replica, or 0 if there is none.
 
   std::string MakeCommand(const std::string& name);
   void Write(Client* client);
@@ -103,8 +103,8 @@ class RandomRun {
     kBurst,
     kIdlePeriod,
   };
-  // Picks a random subset of fault kinds and intensities for this run. Enabling all kinds at once
-  // would mask states that only a few of them can reach.
+  // Picks a random subset of fault kinds and intensities for this run. Some states are reached only
+  // when certain kinds of faults are absent (swarm testing).
   void ChooseFaultKinds();
   void InjectFault();
   void OnRareEvent(int node);
@@ -135,25 +135,25 @@ class RandomRun {
   uint64_t command_count_ = 0;
   std::optional<std::string> failure_;
   std::vector<Client> clients_;
-  uint64_t log_bytes_max_ = 0;  // Log size limit after recovery.
-  std::vector<Kind> kinds_;     // Repeated in proportion to their weight.
-  uint64_t pause_ms_max_ = 0;   // Maximum time between faults.
-  uint64_t fault_ms_max_ = 0;
+  uint64_t log_bytes_max_ = 0;     // Log size limit after recovery.
+  std::vector<Kind> fault_kinds_;  // Each kind is repeated in proportion to its weight.
+  uint64_t fault_interval_ms_max_ = 0;
+  uint64_t fault_duration_ms_max_ = 0;
   int victim_ = 0;
   SimCluster::Durations durations_;  // Latencies of nodes without a slowness fault.
   uint64_t seen_snapshots_ = 0;
   uint64_t burst_count_ = 0;
   std::vector<Fault> faults_;
-  TimePoint next_fault_;
+  TimePoint next_fault_time_;
   bool is_crashing_ = false;
   bool is_recovering_ = false;
 
-  std::map<LogIndex, Entry> entries_;                   // As applied by the first replica.
+  std::map<LogIndex, Entry> entries_;                   // As first applied by any replica.
   std::map<LogIndex, std::string> responses_;           // Results returned to clients.
-  std::set<std::string> rejected_;                      // Commands that must never be applied.
+  std::set<std::string> rejected_commands_;             // Commands that must never be applied.
   std::vector<std::vector<std::string>> acknowledged_;  // All attempts of each acknowledged write.
   LogIndex acknowledged_index_;
-  LogIndex read_index_;  // Highest index seen by a completed read.
+  LogIndex highest_read_index_;  // Highest index seen by a completed read.
   std::map<Term, int> leaders_;
   history::History history_;
   // Logical clock for `history_`, because many events share one simulated time.
@@ -161,7 +161,7 @@ class RandomRun {
 
   uint64_t next_replica_ = 100;
   std::set<ReplicaId> seen_replicas_;
-  int pending_changes_ = 0;                                     // Membership changes in flight.
+  int pending_membership_changes_ = 0;                          // Membership changes in flight.
   std::vector<consensus::Member> current_members_;              // As reported by the latest leader.
   std::map<int, std::vector<consensus::Member>> seen_members_;  // By node.
   std::set<std::string> memberships_;                           // Every membership observed.

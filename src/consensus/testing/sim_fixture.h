@@ -25,9 +25,9 @@ class SimTest : public ::testing::Test {
   }
 };
 
-// Calls `run`, which returns a failure description or nullopt, for this part's share of the seeds 1
-// to `seed_count`. Parts may run in parallel. Set VECTRON_SEEDS=FIRST or FIRST-LAST to override the
-// range.
+// Calls `run`, which returns a failure description or nullopt, once per seed. The seeds 1 to
+// `seed_count` are divided into `part_count` parts, which may run in parallel, and this call runs
+// only those of `part`. Set VECTRON_SEEDS=FIRST or FIRST-LAST to override the range.
 inline void ForSeeds(uint64_t part, uint64_t part_count, uint64_t seed_count,
                      const std::function<std::optional<std::string>(uint64_t seed)>& run) {
   uint64_t first = 1;

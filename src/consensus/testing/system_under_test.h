@@ -25,11 +25,12 @@ class SystemUnderTest {
   // Creates an empty state machine for an initial member, or for a joining replica if `is_joining`
   // is set.
   virtual std::shared_ptr<SimMachine> MakeMachine(bool is_joining) = 0;
-  // Returns a write command that is unique to `number`. `seen` is the highest acknowledged index.
-  virtual std::string MakeCommand(uint64_t number, LogIndex seen, Random* random) = 0;
+  // Returns a write command that is unique to `number`. `acknowledged_index` is the highest log
+  // index acknowledged to a client.
+  virtual std::string MakeCommand(uint64_t number, LogIndex acknowledged_index, Random* random) = 0;
 
-  // Applies the next entry to the model and returns the expected result. Empty entries and
-  // duplicates are skipped.
+  // Applies the next entry to the model and returns the expected result. Not called for empty
+  // entries or duplicates.
   virtual consensus::ApplyResult Apply(LogIndex index, std::string_view command) = 0;
   // Returns true if a retry gets the stored result, or false if it is executed again.
   virtual bool IsResultCached(const consensus::ApplyResult& /*result*/) const { return true; }

@@ -108,7 +108,7 @@ ApplyResult TestMachine::ApplyOne(const CommittedEntry& entry) {
   state_.applied = entry.index;
   if (observer_) observer_(entry);
   if (entry.command.empty()) return std::string();
-  if (const auto before = sessions_.Find(entry.session)) return *before;
+  if (const auto cached = sessions_.Find(entry.session)) return *cached;
   const uint64_t hash = std::hash<std::string_view>{}(entry.command);
   state_.hash = (state_.hash ^ hash) * 0x9e3779b97f4a7c15u;
   ++state_.command_count;
@@ -116,7 +116,7 @@ ApplyResult TestMachine::ApplyOne(const CommittedEntry& entry) {
     const PointWrite write = PointWriteOf(entry.session);
     state_.points[write.point] = write.value;
   }
-  if (keep_commands_) ++state_.commands[hash];
+  if (count_commands_) ++state_.commands[hash];
   const ApplyResult result = entry.command.starts_with("error")
                                  ? ApplyResult(MakeError(Reason::kPointNotFound, "requested error"))
                                  : ApplyResult(fmt::format("{}", entry.index.value()));
@@ -135,9 +135,9 @@ ApplyResult TestMachine::ApplyOne(const CommittedEntry& entry) {
 StatusOr<std::vector<ApplyResult>> TestMachine::Apply(std::span<const CommittedEntry> entries) {
   std::vector<ApplyResult> results;
   MutexLock lock(mutex_);
-  if (!fail_.ok()) return fail_;
+  if (!apply_error_.ok()) return apply_error_;
   for (const CommittedEntry& entry : entries) {
-    // After a crash, the real state machine replays entries that the shadow already has.
+    // After a crash, the real state machine replays entries that this wrapper has already applied.
     if (real_ == nullptr || entry.index > state_.applied) results.push_back(ApplyOne(entry));
   }
   if (real_ == nullptr) return results;
@@ -194,7 +194,7 @@ std::shared_ptr<SimMachine> TestMachine::CloneDurable() const {
   MutexLock lock(mutex_);
   MutexLock clone_lock(clone->mutex_);
   clone->state_ = clone->durable_ = real_ == nullptr ? durable_ : state_;
-  clone->keep_commands_ = keep_commands_;
+  clone->count_commands_ = count_commands_;
   clone->observer_ = observer_;
   clone->LoadSessions();
   return clone;
@@ -238,12 +238,12 @@ void TestMachine::SetObserver(Observer observer) {
 
 void TestMachine::DisableCommandCounts() {
   MutexLock lock(mutex_);
-  keep_commands_ = false;
+  count_commands_ = false;
 }
 
 void TestMachine::FailApply(Status status) {
   MutexLock lock(mutex_);
-  fail_ = std::move(status);
+  apply_error_ = std::move(status);
 }
 
 }  // namespace vectron::testing

@@ -25,15 +25,16 @@ class SimMachine : public consensus::StateMachine {
 // that lags behind the applied state, and snapshots. Its state is a hash of all applied commands
 // and a count per command.
 //
-// It can wrap a real state machine and forward all calls to it. The wrapper then acts as a shadow
-// that loses nothing in a crash. It returns the real machine's results, including application
+// It can wrap a real state machine and forward all calls to it. The wrapper's own state then
+// survives simulated crashes. The wrapper returns the real machine's results, including application
 // errors, formatted by FormatResult.
 //
 // A flush writes the durable state to a file, which outlives the object. Without a file, use
 // CloneDurable.
 class TestMachine : public SimMachine {
  public:
-  // Each command with a session also writes or deletes one of a few points, which clients can read.
+  // Each command with a session also writes or deletes one of a few points. Clients read them to
+  // build a history for the linearizability check.
   using Points = std::array<uint64_t, 8>;  // Point values. 0 means absent.
   struct PointWrite {
     size_t point;
@@ -43,7 +44,7 @@ class TestMachine : public SimMachine {
 
   // Loads the state from `file` if it exists. An empty name keeps the state in memory.
   explicit TestMachine(std::string file = "");
-  // Creates an in-memory shadow of `real`.
+  // Wraps `real` and keeps the wrapper's own state in memory.
   explicit TestMachine(std::shared_ptr<SimMachine> real);
 
   static std::string FormatResult(const consensus::ApplyResult& result);
@@ -99,10 +100,10 @@ class TestMachine : public SimMachine {
   State durable_ ABSL_GUARDED_BY(mutex_);
   consensus::SessionTable sessions_ ABSL_GUARDED_BY(mutex_);
   Observer observer_ ABSL_GUARDED_BY(mutex_);
-  bool keep_commands_ ABSL_GUARDED_BY(mutex_) = true;
+  bool count_commands_ ABSL_GUARDED_BY(mutex_) = true;
   int restore_count_ ABSL_GUARDED_BY(mutex_) = 0;
   int flush_request_count_ ABSL_GUARDED_BY(mutex_) = 0;
-  Status fail_ ABSL_GUARDED_BY(mutex_);
+  Status apply_error_ ABSL_GUARDED_BY(mutex_);
 };
 
 }  // namespace vectron::testing
