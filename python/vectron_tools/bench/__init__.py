@@ -1,1 +1,1 @@
-"""Benchmarks of Vectron alone; bench/README.md describes them."""
+"""Vectron's benchmarks, except the comparisons with other databases; see bench/README.md."""

@@ -27,15 +27,15 @@ class Bench:
         self.rng = random.Random(1)
         self.result = {}
 
-    def cluster(self, name):
+    def temporary_cluster(self, name):
         return local_cluster.temporary(self.arguments.binary, self.directory / name, print_status)
 
     def run(self):
-        with self.cluster("failures") as cluster:
+        with self.temporary_cluster("failures") as cluster:
             self.fill(cluster)
-            self.failures(cluster)
+            self.measure_faults(cluster)
             cluster.down()
-        self.idle_shards()
+        self.measure_idle_shards()
         return self.result
 
     # Failures ---------------------------------------------------------------
@@ -49,23 +49,23 @@ class Bench:
         if status != 200:
             raise BenchFailed(f"creating the collection: {response}")
         for first in range(0, POINTS, 1000):
-            points = [self.point(first + i) for i in range(1000)]
+            points = [self.random_point(first + i) for i in range(1000)]
             status, response = cluster.nodes[0].http(
                 "PUT", f"/collections/{COLLECTION}/points", {"points": points}
             )
             if status != 200:
                 raise BenchFailed(f"storing points: {response}")
 
-    def point(self, number):
-        return {"id": number, "vector": [self.rng.random() for _ in range(DIMENSION)]}
+    def random_point(self, point_id):
+        return {"id": point_id, "vector": [self.rng.random() for _ in range(DIMENSION)]}
 
-    def load(self, cluster):
+    def make_load(self, cluster):
         def write(_):
-            numbers = self.rng.sample(range(POINTS), WRITE_POINTS)
+            ids = self.rng.sample(range(POINTS), WRITE_POINTS)
             return (
                 "PUT",
                 f"/collections/{COLLECTION}/points?wait=true",
-                {"points": [self.point(number) for number in numbers]},
+                {"points": [self.random_point(point_id) for point_id in ids]},
             )
 
         def search(rng):
@@ -83,9 +83,9 @@ class Bench:
         )
 
     def measure_fault(self, cluster, name, inject, heal):
-        """Measures latency under load while `inject(cluster)` fails a node until `heal(node)`."""
+        """Measures latency under load from `inject(cluster)`, which fails a node, to `heal`."""
         cluster.wait_healthy()
-        load = self.load(cluster).start()
+        load = self.make_load(cluster).start()
         time.sleep(1)
         begin = time.monotonic()
         node = inject(cluster)
@@ -107,7 +107,7 @@ class Bench:
         print_status(f"{name}: {json.dumps(measured)}")
         self.result.setdefault(name, []).append(measured)
 
-    def failures(self, cluster):
+    def measure_faults(self, cluster):
         def fault(select_node, action):
             def inject(cluster):
                 node = select_node(cluster)
@@ -143,10 +143,10 @@ class Bench:
 
     # Idle shards --------------------------------------------------------------
 
-    def idle_shards(self):
+    def measure_idle_shards(self):
         """Measures the CPU time and memory that idle shards cost each node."""
         count = 100 if self.arguments.quick else 500
-        with self.cluster("idle") as cluster:
+        with self.temporary_cluster("idle") as cluster:
             before = [node.memory_bytes() for node in cluster.nodes]
             status, response = cluster.nodes[0].http(
                 "PUT",
@@ -173,14 +173,14 @@ class Bench:
 def table_rows(result):
     """Returns the table rows; see reporting.report."""
 
-    def times(events, key):
-        seconds = [run[key] for run in events]
+    def median_and_max(runs, key):
+        seconds = [run[key] for run in runs]
         return statistics.median(seconds), max(seconds)
 
     rows = []
 
     def row(name, label, key, goal_median=None, goal_max=None):
-        median, longest = times(result[name], key)
+        median, longest = median_and_max(result[name], key)
         measured = f"median {median:.3f} s, max {longest:.3f} s, {len(result[name])} runs"
         if goal_median is None:
             rows.append((label, measured, "", None))
@@ -189,7 +189,7 @@ def table_rows(result):
         met = median <= goal_median and (goal_max is None or longest <= goal_max)
         rows.append((label, measured, goal, met))
 
-    def failed(name, label):
+    def add_failure_row(name, label):
         count = sum(run["failed"] for run in result[name])
         total = sum(run["requests"] for run in result[name])
         rows.append((label, f"{count} of {total:,} requests", "0", count == 0))
@@ -198,10 +198,10 @@ def table_rows(result):
     row("no_fault", "no fault: slowest search", "search_s")
     row("kill", "kill -9 of the busiest leader: slowest write", "write_s", 0.15, 0.5)
     row("kill", "kill -9 of the busiest leader: slowest search", "search_s", 0.15, 0.5)
-    failed("kill", "kill -9 of the busiest leader: failures")
+    add_failure_row("kill", "kill -9 of the busiest leader: failures")
     row("pause", "paused node: slowest write through the other nodes", "write_s", 0.6, 1.2)
-    failed("pause", "paused node: failures")
-    failed("stop", "rolling restart: failures")
+    add_failure_row("pause", "paused node: failures")
+    add_failure_row("stop", "rolling restart: failures")
     idle = result["idle"]
     rows.append(
         (

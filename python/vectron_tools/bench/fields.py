@@ -8,7 +8,7 @@ from vectron_tools import texmex
 from vectron_tools.bench.reporting import BenchFailed, print_status
 from vectron_tools.bench.rest import Connection, store_points
 
-POINTS = "/collections/points"
+COLLECTION = "/collections/points"
 FIELDS = {
     "tenant": "keyword",
     "colour": "keyword",
@@ -28,14 +28,14 @@ FILTER = {
 
 def payload(row):
     """Returns a deterministic payload whose fields have realistic cardinalities."""
-    mixed = row * 2_654_435_761 % 2**32
+    hashed = row * 2_654_435_761 % 2**32
     return {
-        "tenant": f"tenant {mixed % 1000}",
-        "colour": f"c{mixed % 10}",
-        "size": mixed % 1_000_000,
-        "price": mixed % 10_000 / 100,
-        "seen": f"2026-{mixed % 12 + 1:02}-{mixed % 28 + 1:02}T{mixed % 24:02}:00:00Z",
-        LATE_FIELD: f"owner {mixed % 5000}",
+        "tenant": f"tenant {hashed % 1000}",
+        "colour": f"c{hashed % 10}",
+        "size": hashed % 1_000_000,
+        "price": hashed % 10_000 / 100,
+        "seen": f"2026-{hashed % 12 + 1:02}-{hashed % 28 + 1:02}T{hashed % 24:02}:00:00Z",
+        LATE_FIELD: f"owner {hashed % 5000}",
     }
 
 
@@ -54,10 +54,10 @@ class BackgroundSearcher(threading.Thread):
         while not self._stopped.wait(self._pause_s):
             begin = time.monotonic()
             vector = self._vectors[len(self.samples) % len(self._vectors)]
-            self._client.call("POST", POINTS + "/points/query", {"query": vector, "limit": 10})
+            self._client.call("POST", COLLECTION + "/points/query", {"query": vector, "limit": 10})
             self.samples.append((begin, time.monotonic() - begin))
 
-    def end(self):
+    def stop(self):
         self._stopped.set()
         self.join(60)
 
@@ -85,27 +85,27 @@ class PayloadIndexBench:
             server = self.make_server(name)
             try:
                 server.start()
-                result[name] = self.store(server, with_fields=name == "with")
+                result[name] = self.measure_ingest(server, with_fields=name == "with")
                 if name == "with":
-                    result["new_index"] = self.new_index(server)
-                    result["restart"] = self.restart(server)
+                    result["new_index"] = self.measure_index_build(server)
+                    result["restart"] = self.measure_restart(server)
                 server.stop()
             finally:
                 server.close()
         return result
 
-    def store(self, server, with_fields):
+    def measure_ingest(self, server, with_fields):
         print_status(
             f"fields: storing {self.count:,} points {'with' if with_fields else 'without'} indexes"
         )
         Connection(server).call(
             "PUT",
-            POINTS,
+            COLLECTION,
             {"vectors": {"size": self.base.dimension, "distance": "Euclid"}, "shard_number": 1},
         )
         for field, kind in FIELDS.items() if with_fields else ():
             Connection(server).call(
-                "PUT", POINTS + "/index", {"field_name": field, "field_schema": kind}
+                "PUT", COLLECTION + "/index", {"field_name": field, "field_schema": kind}
             )
 
         def point(row):
@@ -113,22 +113,22 @@ class PayloadIndexBench:
             return bare | {"payload": payload(row)} if with_fields else bare
 
         begin = time.monotonic()
-        store_points(server, POINTS, self.count, BATCH, point)
+        store_points(server, COLLECTION, self.count, BATCH, point)
         result = {"acked_s": time.monotonic() - begin, "acked_cpu_s": server.cpu_seconds()}
-        Connection(server).wait_green(POINTS)
+        Connection(server).wait_green(COLLECTION)
         result |= {"indexed_s": time.monotonic() - begin, "indexed_cpu_s": server.cpu_seconds()}
         if with_fields:  # force the indexes to be loaded, so that their memory is counted
             for field in FIELDS:
-                self.matches(server, {"must_not": [{"is_empty": {"key": field}}]})
+                self.count_matches(server, {"must_not": [{"is_empty": {"key": field}}]})
         time.sleep(2 * self.settle_s)  # let the server release unused memory
         return result | {"resident_bytes": server.memory_bytes()}
 
-    def matches(self, server, condition):
-        return Connection(server).call("POST", POINTS + "/points/count", {"filter": condition})[
+    def count_matches(self, server, condition):
+        return Connection(server).call("POST", COLLECTION + "/points/count", {"filter": condition})[
             "result"
         ]["count"]
 
-    def new_index(self, server):
+    def measure_index_build(self, server):
         """Times a new index from creation to its first result, with concurrent searches."""
         print_status(f"fields: indexing {LATE_FIELD} during searches")
         searches = BackgroundSearcher(server, self.queries)
@@ -137,13 +137,15 @@ class PayloadIndexBench:
         begin = time.monotonic()
         Connection(server).call(
             "PUT",
-            POINTS + "/index?wait=true",
+            COLLECTION + "/index?wait=true",
             {"field_name": LATE_FIELD, "field_schema": "keyword"},
         )
-        found = self.matches(server, {"must": [{"key": LATE_FIELD, "match": {"value": "owner 7"}}]})
+        found = self.count_matches(
+            server, {"must": [{"key": LATE_FIELD, "match": {"value": "owner 7"}}]}
+        )
         end = time.monotonic()
         time.sleep(1)  # collect enough samples even if the index is built instantly
-        searches.end()
+        searches.stop()
         if found != sum(payload(row)[LATE_FIELD] == "owner 7" for row in range(self.count)):
             raise BenchFailed(f"the new index returned a wrong count: {found}")
         return {
@@ -152,11 +154,11 @@ class PayloadIndexBench:
             "p99_during_ms": searches.p99_ms(begin, end + 1),
         }
 
-    def restart(self, server):
+    def measure_restart(self, server):
         """Times a restart after kill -9 until the first correct filtered search."""
         print_status("fields: kill -9 and restart")
         query = {"query": self.queries[0], "limit": 10, "filter": FILTER, "params": {"exact": True}}
-        expected = Connection(server).call("POST", POINTS + "/points/query", query)["result"]
+        expected = Connection(server).call("POST", COLLECTION + "/points/query", query)["result"]
         # A clean restart writes an index checkpoint, which a long-running server would have.
         server.restart(timeout_s=600)
         ready, searchable = [], []
@@ -166,7 +168,7 @@ class PayloadIndexBench:
             server.start(timeout_s=600)
             ready.append(time.monotonic() - begin)
             if (
-                Connection(server).call("POST", POINTS + "/points/query", query)["result"]
+                Connection(server).call("POST", COLLECTION + "/points/query", query)["result"]
                 != expected
             ):
                 raise BenchFailed("search results changed after the restart")

@@ -62,7 +62,7 @@ def evict_from_page_cache(directory):
 
 
 def load(server, args, directory):
-    """Loads and indexes the vectors, and returns the number of seconds that took."""
+    """Loads and indexes the vectors, and returns the elapsed seconds."""
     vectors = {"size": args.dimension, "distance": "Cosine", "on_disk": not args.in_memory}
     config = {"vectors": vectors, "shard_number": 1}
     if args.quantization:

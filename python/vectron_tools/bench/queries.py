@@ -11,13 +11,13 @@ from vectron_tools import vectron_process
 from vectron_tools.bench import fields
 from vectron_tools.bench.reporting import add_common_arguments, print_status, report
 from vectron_tools.bench.rest import Connection, encode, store_points
-from vectron_tools.bench.texts import Texts, matches_filter, recall
+from vectron_tools.bench.texts import TextDataset, matches_filter, recall
 
-TEXTS = "/collections/texts"
+COLLECTION = "/collections/texts"
 PARTS = ["filters", "words", "fields"]
 K = 10
 BATCH = 500
-QUERY = TEXTS + "/points/query"
+QUERY_PATH = COLLECTION + "/points/query"
 
 
 class Bench:
@@ -26,7 +26,7 @@ class Bench:
     def __init__(self, arguments, directory):
         self.arguments = arguments
         self.directory = directory
-        self.texts = Texts(arguments.texts)
+        self.texts = TextDataset(arguments.texts)
         if arguments.quick:
             del self.texts.queries[100:]
         self.result = {"data": self.texts.name, "points": self.texts.base.count}
@@ -56,10 +56,11 @@ class Bench:
             self.store_texts(server)
             client = Connection(server)
             print_status("waiting for the index")
-            client.wait_green(TEXTS)
+            client.wait_green(COLLECTION)
             for part in parts:
                 print_status(f"{part} ...")
-                self.result[part] = getattr(self, part)(client)
+                measure = {"filters": self.measure_filters, "words": self.measure_bm25}[part]
+                self.result[part] = measure(client)
             server.stop()
         finally:
             server.close()
@@ -68,14 +69,14 @@ class Bench:
         """Stores a dense and a BM25 vector for each text, unless an earlier run already did."""
         client = Connection(server)
         base, payloads = self.texts.base, self.texts.payloads
-        if client.call("GET", TEXTS + "/exists")["result"]["exists"]:
-            if client.call("GET", TEXTS)["result"]["points_count"] == base.count:
+        if client.call("GET", COLLECTION + "/exists")["result"]["exists"]:
+            if client.call("GET", COLLECTION)["result"]["points_count"] == base.count:
                 return
-            client.call("DELETE", TEXTS)
+            client.call("DELETE", COLLECTION)
         print_status(f"storing {base.count:,} texts")
         client.call(
             "PUT",
-            TEXTS,
+            COLLECTION,
             {
                 "vectors": {"meaning": {"size": base.dimension, "distance": "Cosine"}},
                 "sparse_vectors": {"words": {"modifier": "idf"}},
@@ -83,7 +84,7 @@ class Bench:
             },
         )
         for field, kind in self.filtered_fields().items():
-            client.call("PUT", TEXTS + "/index", {"field_name": field, "field_schema": kind})
+            client.call("PUT", COLLECTION + "/index", {"field_name": field, "field_schema": kind})
 
         def point(row):
             return {
@@ -95,7 +96,7 @@ class Bench:
                 },
             }
 
-        store_points(server, TEXTS, base.count, BATCH, point)
+        store_points(server, COLLECTION, base.count, BATCH, point)
 
     def filtered_fields(self):
         kinds = {}
@@ -113,36 +114,36 @@ class Bench:
 
     # BM25 and hybrid search ---------------------------------------------------
 
-    def words(self, client):
+    def measure_bm25(self, client):
         """Measures dense, BM25 and hybrid searches, interleaved."""
         requests = {"meaning": [], "words": [], "both": []}
         for query in self.texts.queries:
-            meaning = {"query": query["vector"], "using": "meaning", "limit": K}
-            words = {
+            dense = {"query": query["vector"], "using": "meaning", "limit": K}
+            bm25 = {
                 "query": {"text": query["text"], "model": "qdrant/bm25"},
                 "using": "words",
                 "limit": K,
             }
-            both = {"prefetch": [meaning, words], "query": {"fusion": "rrf"}, "limit": K}
-            for kind, body in (("meaning", meaning), ("words", words), ("both", both)):
+            hybrid = {"prefetch": [dense, bm25], "query": {"fusion": "rrf"}, "limit": K}
+            for kind, body in (("meaning", dense), ("words", bm25), ("both", hybrid)):
                 requests[kind].append((encode(body), []))
         for number in range(self.arguments.rounds + 1):
             for variants in zip(*requests.values()):
                 for body, costs in variants:
-                    cost_us = client.cost_us(QUERY, body)
+                    server_cpu_us = client.server_cpu_us(QUERY_PATH, body)
                     if number:  # round 0 warms the caches
-                        costs.append(cost_us)
+                        costs.append(server_cpu_us)
         minimum = {kind: [min(costs) for _, costs in bodies] for kind, bodies in requests.items()}
         return {kind + "_us": statistics.median(costs) for kind, costs in minimum.items()} | {
             "words_worst_us": max(minimum["words"]),
             "both_factor": statistics.median(
-                both / meaning for both, meaning in zip(minimum["both"], minimum["meaning"])
+                hybrid / dense for hybrid, dense in zip(minimum["both"], minimum["meaning"])
             ),
         }
 
     # Filters ----------------------------------------------------------------
 
-    def filters(self, client):
+    def measure_filters(self, client):
         """Measures every query with and without its filter, interleaved."""
         queries = self.texts.queries
         bodies = [{"query": query["vector"], "using": "meaning", "limit": K} for query in queries]
@@ -151,11 +152,13 @@ class Bench:
             encode(body | {"filter": query["filter"]}) for body, query in zip(bodies, queries)
         ]
         # Check the results first. This also loads the payload indexes, a one-time cost.
-        measured = [self.check(client, body, query) for body, query in zip(bodies, queries)]
+        measured = [
+            self.evaluate_query(client, body, query) for body, query in zip(bodies, queries)
+        ]
         for _ in range(self.arguments.rounds):
             for row, costs in enumerate(measured):
-                costs["plain"].append(client.cost_us(QUERY, plain[row]))
-                costs["filtered"].append(client.cost_us(QUERY, filtered[row]))
+                costs["plain"].append(client.server_cpu_us(QUERY_PATH, plain[row]))
+                costs["filtered"].append(client.server_cpu_us(QUERY_PATH, filtered[row]))
         # Use the minimum over the rounds, to exclude the server's background work.
         plain_us = statistics.median(min(costs["plain"]) for costs in measured)
         by_filter = collections.defaultdict(list)
@@ -186,16 +189,18 @@ class Bench:
             "factor_median": statistics.median(costs["factor"] for costs in measured),
             "factor_worst_filter": worst[0]["factor"],
             "worst_filters": worst[:20],
-            "by_plan": self.by_plan(measured),
+            "by_plan": self.summarize_by_plan(measured),
             "recall": statistics.fmean(recalls),
             "recall_under_half": sum(r < 0.5 for r in recalls),
             "filter_violations": sum(costs["filter_violations"] for costs in measured),
             "each": measured,
         }
 
-    def check(self, client, body, query):
+    def evaluate_query(self, client, body, query):
         """Returns the recall and the plan of a filtered query."""
-        response = client.call("POST", QUERY, body | {"filter": query["filter"], "explain": True})
+        response = client.call(
+            "POST", QUERY_PATH, body | {"filter": query["filter"], "explain": True}
+        )
         points, (explained, *_) = response["result"]["points"], response["explanations"]
         return {
             "recall": recall(query, points),
@@ -210,7 +215,7 @@ class Bench:
             "filtered": [],
         }
 
-    def by_plan(self, measured):
+    def summarize_by_plan(self, measured):
         plans = collections.defaultdict(list)
         for costs in measured:
             plans[costs["plan"]].append(costs)

@@ -1,4 +1,4 @@
-"""The cost of replication, behind bench/replication.sh; see bench/README.md."""
+"""Replication cost benchmark behind bench/replication.sh; see bench/README.md."""
 
 import argparse
 import contextlib
@@ -27,7 +27,7 @@ SEARCH = "linearizable search, payloads"
 UPSERT = "single upsert"
 # Goal for the CPU time of SEARCH on three nodes, relative to one node with as many shards.
 REPLICATED_RATIO_MAX = 1.3
-# A node that uses less of a core than this has finished indexing.
+# A node whose CPU usage is below this fraction of a core is assumed to have finished indexing.
 IDLE_CORES = 0.05
 IDLE_TIMEOUT_SECONDS = 600
 
@@ -67,7 +67,7 @@ class Bench:
     def __init__(self, arguments, directory):
         self.arguments = arguments
         self.directory = directory
-        self.data = texts.Texts(arguments.texts)
+        self.data = texts.TextDataset(arguments.texts)
         self.rows = min(arguments.rows or self.data.base.count, self.data.base.count)
         self.uploads = [
             self.upsert(range(first, min(first + UPLOAD_BATCH, self.rows)))
@@ -120,8 +120,8 @@ class Bench:
             for name, requests in self.workloads.items():
                 result[name] = [[] for _ in clusters]
                 for number in range(self.arguments.rounds):
-                    sides = list(zip(clusters, result[name]))
-                    for cluster, rounds in sides[:: -1 if number % 2 else 1]:
+                    cluster_rounds = list(zip(clusters, result[name]))
+                    for cluster, rounds in cluster_rounds[:: -1 if number % 2 else 1]:
                         rounds.append(self.measure(cluster, requests, settle=name == UPSERT))
                 print_status(f"{layout}: {name}: {describe(result[name])}")
             return result
@@ -153,13 +153,13 @@ class Bench:
         return {"cpu_us": 1e6 * (cpu_seconds(cluster) - cpu) / count, "per_second": count / seconds}
 
 
-def medians(sides, key):
+def medians(rounds_by_binary, key):
     """Returns the median over the rounds of a workload, for each binary."""
-    return [statistics.median(each[key] for each in rounds) for rounds in sides]
+    return [statistics.median(each[key] for each in rounds) for rounds in rounds_by_binary]
 
 
-def describe(sides):
-    costs, rates = medians(sides, "cpu_us"), medians(sides, "per_second")
+def describe(rounds_by_binary):
+    costs, rates = medians(rounds_by_binary, "cpu_us"), medians(rounds_by_binary, "per_second")
     cells = [f"{cost:6,.0f} µs {rate:7,.0f}/s" for cost, rate in zip(costs, rates)]
     if len(costs) == 2:
         cells.append(f"CPU x{costs[1] / costs[0]:.2f}")
@@ -173,19 +173,19 @@ def table_rows(result):
         return medians(result["layouts"][str(layout)][SEARCH], "cpu_us")
 
     rows = [
-        (f"{layout}: {name}", describe(sides), "", None)
+        (f"{layout}: {name}", describe(rounds_by_binary), "", None)
         for layout, workloads in result["layouts"].items()
-        for name, sides in workloads.items()
+        for name, rounds_by_binary in workloads.items()
     ]
     for layout in map(parse_layout, result["layouts"]):
-        alone = Layout(1, layout.shards)
-        if layout.nodes != 3 or str(alone) not in result["layouts"]:
+        single_node = Layout(1, layout.shards)
+        if layout.nodes != 3 or str(single_node) not in result["layouts"]:
             continue
-        pairs = zip(search_costs(layout), search_costs(alone))
+        pairs = zip(search_costs(layout), search_costs(single_node))
         ratios = [replicated / single for replicated, single in pairs]
         rows.append(
             (
-                f"{layout} / {alone}: {SEARCH}",
+                f"{layout} / {single_node}: {SEARCH}",
                 " | ".join(f"{ratio:.2f}" for ratio in ratios),
                 str(REPLICATED_RATIO_MAX),
                 ratios[-1] <= REPLICATED_RATIO_MAX,

@@ -10,7 +10,8 @@ import time
 
 from vectron_tools.bench.reporting import BenchFailed
 
-# The kernel accounts a thread's CPU time when it sleeps, which is shortly after it has responded.
+# Delay before reading the server's CPU clock. The kernel updates a thread's CPU time when the
+# thread sleeps, which is shortly after it has sent the response.
 SETTLE_SECONDS = 0.0003
 TIMEOUT_SECONDS = 600
 
@@ -36,7 +37,7 @@ class Connection:
         """Sends a request and returns the decoded response body."""
         return json.loads(self._send(method, path, None if body is None else encode(body)))
 
-    def cost_us(self, path, encoded):
+    def server_cpu_us(self, path, encoded):
         """Returns the server CPU time of one POST request, in microseconds."""
         begin = time.clock_gettime_ns(self._clock)
         self._send("POST", path, encoded)

@@ -1,8 +1,8 @@
-"""Measures what TLS and a backup cost searches, and how much faster a restore is than a reload.
+"""Measures the search overhead of TLS and of a running backup, and restore time vs. ingest time.
 
 The data set is loaded into one server and backed up. The backup is restored into a second server
-that has TLS and an API key, so both search the same index. Each ratio is the median of rounds that
-measure its two sides one after the other.
+that has TLS and an API key, so both search the same index. Each ratio is the median over several
+rounds; a round measures the two configurations back to back.
 """
 
 import argparse
@@ -60,7 +60,7 @@ def repeating(action):
 
 
 class Benchmark:
-    """The two servers, which share the backup target `default`."""
+    """Runs a plaintext server and a TLS server that share the backup target `default`."""
 
     def __init__(self, args, directory, stack):
         self.args = args

@@ -24,11 +24,11 @@ M = 16
 EF_CONSTRUCTION = 200
 TARGET_RECALL = 0.95
 EF_MAX = 100_000
-# Target for the CPU time that the database adds to an RPC that only searches an index.
+# Target for the server's extra CPU time per search over an RPC that only searches an index.
 SEARCH_OVERHEAD_US = 15
 # Target for server CPU time per search, relative to in-process hnswlib at the same recall. A ratio,
 # because absolute times depend on the machine.
-SEARCH_FACTOR = 0.7
+HNSWLIB_CPU_RATIO_MAX = 0.7
 COST_ROUNDS = 15
 COST_SECONDS = 2
 
@@ -47,7 +47,7 @@ def run_tool(*command, timeout_s=7200):
     return json.loads(completed.stdout)
 
 
-class InProcess:
+class InProcessIndex:
     """A Vectron or hnswlib index in an inprocess_search child process, controlled over stdin.
 
     The Vectron index can also be searched over gRPC.
@@ -93,18 +93,20 @@ class InProcess:
             self.process.stdin.flush()
         return self._read_result()
 
-    def smallest_ef(self, queries):
+    def smallest_ef(self, query_count):
         """Returns the smallest ef that reaches TARGET_RECALL over all queries."""
 
         def reaches(ef):
-            return self.search(ef, queries)["recall"] >= TARGET_RECALL
+            return self.search(ef, query_count)["recall"] >= TARGET_RECALL
 
-        enough = K
-        while not reaches(enough):
-            enough *= 2
-            if enough > EF_MAX:
+        upper_bound = K
+        while not reaches(upper_bound):
+            upper_bound *= 2
+            if upper_bound > EF_MAX:
                 raise BenchFailed(f"recall {TARGET_RECALL} is not reached with ef {EF_MAX}")
-        return bisect.bisect_left(range(enough), True, lo=max(K, enough // 2 + 1), key=reaches)
+        return bisect.bisect_left(
+            range(upper_bound), True, lo=max(K, upper_bound // 2 + 1), key=reaches
+        )
 
     def bench(self, command, *args, timeout_s):
         return run_tool(
@@ -156,10 +158,10 @@ class Bench:
 
     # Building --------------------------------------------------------------
 
-    def hnswlib(self):
+    def start_hnswlib(self):
         """Starts the baseline, which stays alive so that its searches can be interleaved."""
         print_status("hnswlib: building the same index in memory, 2 threads")
-        return InProcess(self.arguments, "hnswlib", self.data)
+        return InProcessIndex(self.arguments, "hnswlib", self.data)
 
     def ingest(self, server):
         print_status("vectron: ingesting, 8 clients x 1,000 points")
@@ -225,7 +227,7 @@ class Bench:
             timeout_s=3600,
         )["runs"][0]
 
-    def searches(self, server):
+    def measure_searches(self, server):
         print_status(
             f"looking for the smallest ef with recall@{K} >= {TARGET_RECALL} over all queries"
         )
@@ -281,7 +283,7 @@ class Bench:
             timeout_s=600,
         )
 
-    def costs(self, server, ef, hnswlib):
+    def measure_cpu_costs(self, server, ef, hnswlib):
         """Measures server CPU time per search against several baselines.
 
         With 1 client, the baselines are the same search in process, an empty RPC, and an RPC that
@@ -297,14 +299,14 @@ class Bench:
         print_status(f"hnswlib: looking for the smallest ef with recall@{K} >= {TARGET_RECALL}")
         hnswlib_ef = hnswlib.smallest_ef(self.queries)
         print_status("building the same index in process")
-        in_process = InProcess(self.arguments, "vectron", self.data)
+        in_process = InProcessIndex(self.arguments, "vectron", self.data)
         result = {"build": in_process.build, "hnswlib_ef": hnswlib_ef, "rounds": []}
         try:
             for number in range(1, rounds + 1):
                 print_status(f"cost of a search, round {number} of {rounds}")
                 result["rounds"].append(
-                    self.cost_round(server, ef, in_process, seconds)
-                    | self.busy_round(server, ef, hnswlib, hnswlib_ef, seconds)
+                    self.single_client_round(server, ef, in_process, seconds)
+                    | self.multi_client_round(server, ef, hnswlib, hnswlib_ef, seconds)
                 )
         finally:
             in_process.close()
@@ -334,7 +336,7 @@ class Bench:
             )
         return result
 
-    def cost_round(self, server, ef, in_process, seconds):
+    def single_client_round(self, server, ef, in_process, seconds):
         """Returns CPU microseconds per operation with 1 client."""
         search = self.search(
             server,
@@ -380,7 +382,7 @@ class Bench:
             ],
         }
 
-    def busy_round(self, server, ef, hnswlib, hnswlib_ef, seconds):
+    def multi_client_round(self, server, ef, hnswlib, hnswlib_ef, seconds):
         """Returns CPU microseconds per search for the server with 8 clients and for hnswlib."""
         search = self.search(
             server,
@@ -402,7 +404,7 @@ class Bench:
 
     # Crash recovery -----------------------------------------------------------
 
-    def restart(self, server, stop):
+    def measure_restart(self, server, stop):
         """Returns the seconds from process start to the first correct search result."""
         reader = texmex.VectorReader(self.data.queries)
         query = {"query": reader.row(0), "limit": K, "params": {"exact": True}}
@@ -423,7 +425,7 @@ class Bench:
                 raise BenchFailed(f"no correct response 600 s after the restart: {status} {body}")
             time.sleep(0.005)
 
-    def kills(self, count):
+    def run_crash_test(self, count):
         """Kills the server at random times during ingestion and verifies the data each time."""
         seed = self.arguments.seed
         rng = random.Random(seed)
@@ -526,19 +528,19 @@ class Bench:
 
     def run(self):
         result = self.result
-        hnswlib = self.hnswlib()
+        hnswlib = self.start_hnswlib()
         result["hnswlib"] = hnswlib.build
         server = self.server("server")
         try:
             server.start()
             result["ingest"] = self.ingest(server)
-            result["search"] = self.searches(server)
-            result["costs"] = self.costs(server, result["search"]["ef"], hnswlib)
+            result["search"] = self.measure_searches(server)
+            result["costs"] = self.measure_cpu_costs(server, result["search"]["ef"], hnswlib)
             hnswlib.close()
             print_status("kill -9, then restart")
-            result["restart_after_kill_s"] = self.restart(server, server.kill9)
+            result["restart_after_kill_s"] = self.measure_restart(server, server.kill9)
             print_status("SIGTERM, then restart")
-            result["restart_after_stop_s"] = self.restart(server, server.stop)
+            result["restart_after_stop_s"] = self.measure_restart(server, server.stop)
             result["resident_after_restart_bytes"] = server.memory_bytes("VmRSS")
             server.stop()
         finally:
@@ -546,7 +548,7 @@ class Bench:
             hnswlib.close()
         shutil.rmtree(self.directory / "server", ignore_errors=True)
         if self.arguments.kills:
-            result["kills"] = self.kills(self.arguments.kills)
+            result["kills"] = self.run_crash_test(self.arguments.kills)
         return result
 
 
@@ -560,18 +562,18 @@ def table_rows(result):
     def row(label, value, target=None, met=None):
         return (label, value, target or "", met)
 
-    def measured(label, value, limit, text):
+    def row_with_limit(label, value, limit, text):
         return row(label, text, f"<= {limit[0]:g} {limit[1]}", value <= limit[0])
 
     rows = [
         row("hnswlib, 2 threads", f"{hnswlib['seconds']:.1f} s"),
-        measured(
+        row_with_limit(
             "all acknowledged",
             acked,
             (0.15, "x"),
             f"{ingest['acked_s']:.2f} s = {acked:.3f} x hnswlib",
         ),
-        measured(
+        row_with_limit(
             "fully indexed",
             indexed,
             (0.6, "x"),
@@ -602,15 +604,15 @@ def table_rows(result):
     low, high = costs["ratio_to_hnswlib_spread"]
     peak = ingest["resident_peak_bytes"] / ingest["resident_settled_bytes"]
     rows += [
-        measured(
+        row_with_limit(
             "server CPU per search, 8 clients",
             costs["ratio_to_hnswlib"],
-            (SEARCH_FACTOR, "x"),
+            (HNSWLIB_CPU_RATIO_MAX, "x"),
             f"{costs['busy_search']:.1f} us = {costs['ratio_to_hnswlib']:.2f} x hnswlib in process "
             f"({low:.2f} to {high:.2f})",
         ),
-        # No server can avoid the remaining overhead; see bench/README.md.
-        measured(
+        # The baseline is a search-only RPC, a lower bound for any server; see bench/README.md.
+        row_with_limit(
             "server CPU per search, 1 client",
             costs["overhead_vs_bare_search"],
             (SEARCH_OVERHEAD_US, "us more"),
@@ -629,25 +631,25 @@ def table_rows(result):
             )
         ),
         row("written to disk", f"{ingest['written_per_vector_byte']:.2f} bytes per vector byte"),
-        measured(
+        row_with_limit(
             "memory, settled",
             ingest["resident_settled_bytes"] / gb,
             (0.9, "GB"),
             f"{ingest['resident_settled_bytes'] / gb:.3f} GB",
         ),
-        measured(
+        row_with_limit(
             "memory, peak",
             peak,
             (1.3, "x"),
             f"{ingest['resident_peak_bytes'] / gb:.3f} GB = {peak:.2f} x settled",
         ),
-        measured(
+        row_with_limit(
             "kill -9 to first correct search",
             result["restart_after_kill_s"],
             (1, "s"),
             f"{result['restart_after_kill_s']:.2f} s",
         ),
-        measured(
+        row_with_limit(
             "SIGTERM to first correct search",
             result["restart_after_stop_s"],
             (10, "s"),

@@ -5,11 +5,11 @@ import json
 from vectron_tools import texmex
 from vectron_tools.bench.reporting import BenchFailed
 
-# Scores in the file are rounded.
+# Tolerance for comparing scores, because those in queries.jsonl are rounded.
 SCORE_TOLERANCE = 2e-6
 
 
-class Texts:
+class TextDataset:
     """Base vectors with payloads, and query vectors with filters and exact results."""
 
     def __init__(self, directory):
@@ -54,8 +54,8 @@ def matches_filter(payload, filter_):
     )
 
 
-def _matches(found, condition):
-    values = found if isinstance(found, list) else [] if found is None else [found]
+def _matches(field, condition):
+    values = field if isinstance(field, list) else [] if field is None else [field]
     if "match" in condition:
         match = condition["match"]
         expected = match["any"] if "any" in match else [match["value"]]
