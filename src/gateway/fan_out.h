@@ -306,7 +306,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     }
     const Status& status = part->outcome.status();
     if (IsFenced(status)) {
-      core_.metrics().Retried(status);
+      core_.metrics().RecordRetry(status);
       part->maybe_applied = false;
       part->outdated = Outdated::kFenced;
       part->outcome = MetadataChanged();
@@ -322,10 +322,10 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       case RetryAction::kFinal:
         return FailPart(part);
       case RetryAction::kRetry:
-        core_.metrics().Retried(status);
+        core_.metrics().RecordRetry(status);
         return Retry(part);
       case RetryAction::kReroute:
-        core_.metrics().Retried(status);
+        core_.metrics().RecordRetry(status);
         return Reroute(part);
     }
   }

@@ -257,7 +257,7 @@ void GatewayImpl::SetPayloadIndex(cluster::SetPayloadIndex change, Deadline dead
     const CollectionView view = FindCollectionInMap(*std::move(map), change.collection);
     if (!view) return reply(CollectionNotFound(change.collection));
     const Status allowed = EnforceStrictMode(*view.info, {}, [&](const StrictModeChecker& strict) {
-      return change.index.has_value() ? strict.CheckNewIndex(change.field) : OkStatus();
+      return change.index.has_value() ? strict.CheckNewPayloadIndex(change.field) : OkStatus();
     });
     if (!allowed.ok()) return reply(allowed);
     change.collection = view->config.name;

@@ -58,7 +58,7 @@ RequestMetrics::RequestMetrics(MetricsRegistry* registry, const Clock* clock)
                            .Add({});
 }
 
-void RequestMetrics::Finished(Operation operation, TimePoint start, const Status& status) {
+void RequestMetrics::RecordRequest(Operation operation, TimePoint start, const Status& status) {
   const size_t i = static_cast<size_t>(operation);
   seconds_[i]->Observe(std::chrono::duration<double>(clock_->Now() - start).count());
   if (status.ok()) {
@@ -68,7 +68,7 @@ void RequestMetrics::Finished(Operation operation, TimePoint start, const Status
   }
 }
 
-void RequestMetrics::Retried(const Status& cause) {
+void RequestMetrics::RecordRetry(const Status& cause) {
   retries_.Add({{"reason", LabelOf(cause)}}).Increment();
 }
 

@@ -44,8 +44,8 @@ class RequestMetrics {
   RequestMetrics(MetricsRegistry* registry, const Clock* clock);
 
   TimePoint Now() const { return clock_->Now(); }
-  void Finished(Operation operation, TimePoint start, const Status& status);
-  void Retried(const Status& cause);
+  void RecordRequest(Operation operation, TimePoint start, const Status& status);
+  void RecordRetry(const Status& cause);
   void RecordPartialSearch() { partial_searches_->Increment(); }
 
  private:
@@ -68,7 +68,7 @@ class Reply {
   // Like operator(), but if `result` is OK, records the status `outcome` in the metrics. Use this
   // for reports that contain their own status.
   void Respond(StatusOr<T> result, const Status& outcome) {
-    metrics_->Finished(operation_, start_, result.ok() ? outcome : result.status());
+    metrics_->RecordRequest(operation_, start_, result.ok() ? outcome : result.status());
     done_(std::move(result));
   }
 

@@ -10,7 +10,7 @@ namespace {
 
 constexpr int kAttemptsMax = 64;
 
-struct Change {
+struct PendingSettingsChange {
   Gateway& gateway;
   const std::string collection;
   const std::function<Status(cluster::CollectionSettings*)> modify;
@@ -19,9 +19,9 @@ struct Change {
   int attempts = 0;
 };
 
-void AttemptSettingsChange(const std::shared_ptr<Change>& change);
+void AttemptSettingsChange(const std::shared_ptr<PendingSettingsChange>& change);
 
-void SubmitSettingsChange(const std::shared_ptr<Change>& change,
+void SubmitSettingsChange(const std::shared_ptr<PendingSettingsChange>& change,
                           const cluster::CollectionSettings& from) {
   cluster::CollectionSettings to = from;
   Status status = change->modify(&to);
@@ -38,7 +38,7 @@ void SubmitSettingsChange(const std::shared_ptr<Change>& change,
       });
 }
 
-void AttemptSettingsChange(const std::shared_ptr<Change>& change) {
+void AttemptSettingsChange(const std::shared_ptr<PendingSettingsChange>& change) {
   using Infos = std::vector<cluster::CollectionInfo>;
   // Read the current settings from placement instead of the cached map.
   change->gateway.ListCollections(change->deadline, [change](const StatusOr<Infos>& infos) {
@@ -57,8 +57,8 @@ void AttemptSettingsChange(const std::shared_ptr<Change>& change) {
 void ChangeSettings(Gateway* gateway, std::string collection,
                     std::function<Status(cluster::CollectionSettings*)> modify, Deadline deadline,
                     Callback<uint64_t> done) {
-  AttemptSettingsChange(std::make_shared<Change>(
-      Change{*gateway, std::move(collection), std::move(modify), deadline, std::move(done)}));
+  AttemptSettingsChange(std::make_shared<PendingSettingsChange>(PendingSettingsChange{
+      *gateway, std::move(collection), std::move(modify), deadline, std::move(done)}));
 }
 
 }  // namespace vectron::gateway

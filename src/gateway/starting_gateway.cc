@@ -18,7 +18,7 @@ void StartingGateway::Open(Gateway* gateway) {
   gateway_.store(gateway, std::memory_order_release);
 }
 
-Status StartingGateway::Starting() const {
+Status StartingGateway::StartingError() const {
   MutexLock lock(mutex_);
   return MakeError(Reason::kStarting, fmt::format("the server is starting: {}", progress_),
                    {{"retry_after_ms", "1000"}});
@@ -27,7 +27,7 @@ Status StartingGateway::Starting() const {
 template <typename T>
 Gateway* StartingGateway::GatewayOrFail(Callback<T>* done) {
   Gateway* const gateway = gateway_.load(std::memory_order_acquire);
-  if (gateway == nullptr) (*done)(Starting());
+  if (gateway == nullptr) (*done)(StartingError());
   return gateway;
 }
 
@@ -150,7 +150,7 @@ void StartingGateway::ListApiKeys(Deadline deadline, Callback<std::vector<ApiKey
 
 StatusOr<cluster::ClusterMapPtr> StartingGateway::MapForAuth() const {
   const Gateway* const gateway = gateway_.load(std::memory_order_acquire);
-  if (gateway == nullptr) return Starting();
+  if (gateway == nullptr) return StartingError();
   return gateway->MapForAuth();
 }
 

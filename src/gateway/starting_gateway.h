@@ -18,7 +18,7 @@ class StartingGateway final : public Gateway {
   // Starts forwarding requests to `gateway`, which must outlive them. Call at most once.
   void Open(Gateway* gateway);
   // Returns the error that requests receive before Open.
-  Status Starting() const;
+  Status StartingError() const;
 
   void CreateCollection(cluster::CollectionSettings settings, Deadline deadline,
                         Callback<cluster::CollectionInfo> done) override;

@@ -38,7 +38,7 @@ constexpr std::pair<std::string_view, std::optional<uint64_t> StrictMode::*> kIn
     {"max_points_count", &StrictMode::max_points_count},
     {"max_collection_vector_size_bytes", &StrictMode::max_collection_vector_size_bytes},
 };
-constexpr std::string_view kOversampling = "search_max_oversampling";
+constexpr std::string_view kOversamplingField = "search_max_oversampling";
 // Shards do not track the size of their payloads.
 constexpr std::string_view kUnsupportedLimit = "max_collection_payload_size_bytes";
 
@@ -55,10 +55,11 @@ constexpr VectorLimitsField kVectorLimits[] = {
 
 using Value = simdjson::dom::element;
 
-// Returns false if `fields` has no entry for `name`.
+// Stores `value` in the member of `mode` that `fields` lists for `name`, or sets `status` if the
+// value has the wrong type. Returns false if `fields` has no entry for `name`.
 template <typename T, typename Fields>
-bool ReadInto(const Fields& fields, std::string_view name, Value value, StrictMode* mode,
-              Status* status) {
+bool ParseScalarField(const Fields& fields, std::string_view name, Value value, StrictMode* mode,
+                      Status* status) {
   for (const auto& [field_name, member] : fields) {
     if (field_name != name) continue;
     T read{};
@@ -99,14 +100,14 @@ Status ReadVectorLimits(const VectorLimitsField& field, Value value, StrictMode*
 Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
   const bool is_null = value.is_null();  // Null is treated as absent.
   Status status;
-  if (ReadInto<bool>(kBoolFields, name, value, mode, &status) ||
-      ReadInto<uint64_t>(kIntegerFields, name, value, mode, &status)) {
+  if (ParseScalarField<bool>(kBoolFields, name, value, mode, &status) ||
+      ParseScalarField<uint64_t>(kIntegerFields, name, value, mode, &status)) {
     if (mode->read_rate_limit == uint64_t{0} || mode->write_rate_limit == uint64_t{0}) {
       return InvalidArgument(fmt::format("strict_mode_config.{}: must be at least 1", name));
     }
     return is_null ? OkStatus() : status;
   }
-  if (name == kOversampling) {
+  if (name == kOversamplingField) {
     if (is_null) return OkStatus();
     if (value.get(mode->search_max_oversampling.emplace()) == simdjson::SUCCESS) return OkStatus();
     return InvalidArgument(fmt::format("strict_mode_config.{}: expected a number", name));
@@ -122,7 +123,7 @@ Status ReadMember(std::string_view name, Value value, StrictMode* mode) {
 }
 
 // Returns the number of values that a condition lists.
-uint64_t SizeOf(const Condition& condition) {
+uint64_t ConditionValueCount(const Condition& condition) {
   if (const auto* has_id = std::get_if<HasId>(&condition.body)) return has_id->ids.size();
   const auto* field = std::get_if<FieldCondition>(&condition.body);
   uint64_t size = 1;
@@ -197,7 +198,7 @@ std::string SerializeStrictMode(const StrictMode& mode) {
     if ((mode.*member).has_value()) json.Key(name).Value(*(mode.*member));
   }
   if (mode.search_max_oversampling.has_value()) {
-    json.Key(kOversampling).Value(*mode.search_max_oversampling);
+    json.Key(kOversamplingField).Value(*mode.search_max_oversampling);
   }
   for (const VectorLimitsField& field : kVectorLimits) {
     if (!(mode.*field.member).has_value()) continue;
@@ -253,7 +254,7 @@ Status StrictModeChecker::CheckFilter(const FilterRef& filter,
   uint64_t size = 0;
   ForEachCondition(parsed, "", [&](const Condition& condition, const std::string&) {
     ++count;
-    size = std::max(size, SizeOf(condition));
+    size = std::max(size, ConditionValueCount(condition));
   });
   if (mode_.filter_max_conditions.has_value() && count > *mode_.filter_max_conditions) {
     return InvalidArgument(fmt::format(
@@ -410,7 +411,7 @@ Status StrictModeChecker::CheckWrite(const WriteOp& op) const {
   return OkStatus();
 }
 
-Status StrictModeChecker::CheckNewIndex(const std::string& field) const {
+Status StrictModeChecker::CheckNewPayloadIndex(const std::string& field) const {
   const uint64_t count = info_.payload_schema.size();
   const bool is_new = !info_.payload_schema.contains(field);
   if (!is_new || count < mode_.max_payload_index_count.value_or(~uint64_t{0})) return OkStatus();

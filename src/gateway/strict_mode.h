@@ -38,10 +38,11 @@ struct StrictMode {
   std::optional<double> search_max_oversampling;
   // Has no effect. The node's own memory limit throttles writes.
   std::optional<uint64_t> max_resident_memory_percent;
-  // Once the collection reaches one of these, writes of vectors are rejected.
+  // Once the collection reaches one of these limits, writes of vectors are rejected.
   std::optional<uint64_t> max_points_count;
   std::optional<uint64_t> max_collection_vector_size_bytes;
-  // By vector name: the most vectors in a multivector, and the most values in a sparse vector.
+  // Maps a vector name to the maximum number of vectors in a multivector (multivector_config) or of
+  // values in a sparse vector (sparse_config).
   using VectorLimits = std::optional<std::map<std::string, uint64_t>>;
   VectorLimits multivector_config;
   VectorLimits sparse_config;
@@ -84,7 +85,7 @@ class StrictModeChecker {
   Status CheckWrite(const WriteOp& op) const;
   // Checks that a collection of `point_count` points may grow.
   Status CheckGrowth(uint64_t point_count) const;
-  Status CheckNewIndex(const std::string& field) const;
+  Status CheckNewPayloadIndex(const std::string& field) const;
 
  private:
   StrictModeChecker(const cluster::CollectionInfo& info, StrictMode mode)

@@ -14,11 +14,11 @@ class StrictModeTest : public testing::Test {
  protected:
   void SetMode(const std::string& json) { info_.attributes.strict_mode = json; }
   template <typename Check>
-  std::string CheckMessage(const Check& check, const RequestOptions& options = {}) const {
+  std::string ErrorMessage(const Check& check, const RequestOptions& options = {}) const {
     return std::string(EnforceStrictMode(info_, options, check).message());
   }
   std::string FilterError(const std::string& filter) const {
-    return CheckMessage([&](const StrictModeChecker& strict) {
+    return ErrorMessage([&](const StrictModeChecker& strict) {
       return strict.CheckReadFilter(JsonFilter(filter));
     });
   }
@@ -33,21 +33,21 @@ TEST_F(StrictModeTest, LimitsApplyOnlyWhenEnabledAndOnlyToClients) {
     query.params.set_exact(true);
     return strict.CheckSearches({query});
   };
-  EXPECT_EQ(CheckMessage(search), "");
+  EXPECT_EQ(ErrorMessage(search), "");
   SetMode(R"({"max_query_limit":4})");
-  EXPECT_EQ(CheckMessage(search), "");
+  EXPECT_EQ(ErrorMessage(search), "");
   SetMode(R"({"enabled":true,"max_query_limit":5})");
-  EXPECT_EQ(CheckMessage(search), "") << "the offset does not count toward the limit";
+  EXPECT_EQ(ErrorMessage(search), "") << "the offset does not count toward the limit";
   SetMode(R"({"enabled":true,"max_query_limit":4})");
-  EXPECT_THAT(CheckMessage(search), HasSubstr("Limit exceeded 5 > 4 for \"limit\""));
-  EXPECT_EQ(CheckMessage(search, {.origin = RequestOptions::Origin::kQuery}), "");
+  EXPECT_THAT(ErrorMessage(search), HasSubstr("Limit exceeded 5 > 4 for \"limit\""));
+  EXPECT_EQ(ErrorMessage(search, {.origin = RequestOptions::Origin::kQuery}), "");
   SetMode(R"({"enabled":true,"search_max_hnsw_ef":8})");
-  EXPECT_THAT(CheckMessage(search), HasSubstr("hnsw_ef"));
+  EXPECT_THAT(ErrorMessage(search), HasSubstr("hnsw_ef"));
   SetMode(R"({"enabled":true,"search_allow_exact":false})");
-  EXPECT_THAT(CheckMessage(search), HasSubstr("Exact search disabled"));
+  EXPECT_THAT(ErrorMessage(search), HasSubstr("Exact search disabled"));
   SetMode(R"({"enabled":true,"max_timeout":2})");
-  EXPECT_EQ(CheckMessage(search), "") << "the client specified no timeout";
-  EXPECT_THAT(CheckMessage(search, {.timeout_s = 3}), HasSubstr("timeout"));
+  EXPECT_EQ(ErrorMessage(search), "") << "the client specified no timeout";
+  EXPECT_THAT(ErrorMessage(search, {.timeout_s = 3}), HasSubstr("timeout"));
 }
 
 TEST_F(StrictModeTest, FiltersRequireSuitableIndex) {

@@ -42,7 +42,7 @@ FilterRef* ConditionOf(WriteOp* op) {
 }
 
 // Formats ids for an error message, such as `point 3` or `points 3, "a", 17 and 4 more`.
-std::string Describe(const std::vector<PointId>& ids) {
+std::string FormatPointIds(const std::vector<PointId>& ids) {
   constexpr size_t kShown = 5;
   std::string text = ids.size() == 1 ? "point " : "points ";
   for (size_t i = 0; i < std::min(ids.size(), kShown); ++i) {
@@ -54,9 +54,9 @@ std::string Describe(const std::vector<PointId>& ids) {
 
 // Builds the status of a failed write. `worst` is the error to report, and the id lists in `report`
 // must be complete.
-Status Summarize(const WriteReport& report, const Status& worst) {
+Status FailedWriteStatus(const WriteReport& report, const Status& worst) {
   const bool is_partial = !report.token.seen.empty();  // Some shard committed its part.
-  if (is_partial && report.done.empty()) {             // An id set change lists no points.
+  if (is_partial && report.done.empty()) {             // A change to an id set has no point ids.
     return PartialWriteError(worst, "the change was applied on only some shards; retry it",
                              report.changed_count);
   }
@@ -67,7 +67,7 @@ Status Summarize(const WriteReport& report, const Status& worst) {
   const size_t total = report.done.size() + report.not_done.size() + report.unknown.size();
   const std::string progress =
       fmt::format("{} of {} points applied, {} not applied, {} unknown; {}", report.done.size(),
-                  total, report.not_done.size(), report.unknown.size(), Describe(failed));
+                  total, report.not_done.size(), report.unknown.size(), FormatPointIds(failed));
   return is_partial ? PartialWriteError(worst, progress, report.changed_count)
                     : Annotate(worst, progress);
 }
@@ -93,7 +93,8 @@ Status WriteOperation::Validate(const cluster::CollectionInfo& info, const Limit
   return ValidateWrite(info.config, op_, limits);
 }
 
-// An older replica would reject the log entry that the others apply.
+// Rejects writes that the cluster version does not support yet. A replica running an older binary
+// would reject the log entry while the others apply it.
 Status WriteOperation::CheckFeatures(const CollectionView& collection) const {
   const ClusterVersion version = collection.map->cluster_version;
   if (IsEnabled(feature::kZeroCosineVectors, version)) return OkStatus();
@@ -103,7 +104,7 @@ Status WriteOperation::CheckFeatures(const CollectionView& collection) const {
 
 void WriteOperation::Begin(Core& core, const CollectionView& collection) {
   if (FilterRef* condition = ConditionOf(&op_)) {
-    condition_ = *condition;
+    original_condition_ = *condition;
     AddIndexOptions(collection->payload_schema, condition);
   }
   if (session_.session == 0) session_ = options.write_session;
@@ -114,7 +115,7 @@ void WriteOperation::Begin(Core& core, const CollectionView& collection) {
 
 void WriteOperation::RestoreInput(std::vector<WriteOp> pieces) {
   op_ = JoinWrite(std::move(pieces));
-  if (FilterRef* condition = ConditionOf(&op_)) *condition = std::move(condition_);
+  if (FilterRef* condition = ConditionOf(&op_)) *condition = std::move(original_condition_);
 }
 
 std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split(
@@ -124,8 +125,8 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> WriteOperation::Split
 
 void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>& part,
                           Deadline deadline, Callback<WriteResult> done) const {
-  // The maximum version is sufficient, because all versions from one shard were read from the same
-  // state.
+  // The write skips points that changed after their versions were read. One bound per shard is
+  // enough, because all versions from a shard were read from the same state.
   uint64_t not_after = 0;
   if (options.versions != nullptr) {
     for (const PointId& id : IdsOf(part.input)) {
@@ -176,7 +177,7 @@ void WriteOperation::Finish(Core& core, const std::vector<Part<WriteOperation>*>
       std::vector<PointId> ids = IdsOf(part->input);
       std::move(ids.begin(), ids.end(), std::back_inserter(list));
     }
-    report.status = Summarize(report, *worst);
+    report.status = FailedWriteStatus(report, *worst);
   }
   const Status outcome = report.status;
   reply_.Respond(std::move(report), outcome);

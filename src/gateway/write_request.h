@@ -37,7 +37,7 @@ class WriteOperation : public OperationBase {
  private:
   WriteOp op_;
   std::optional<uint64_t> stored_point_count_;
-  FilterRef condition_;  // The condition of op_, as the client sent it.
+  FilterRef original_condition_;  // The condition of op_, as the client sent it.
   Reply<WriteReport> reply_;
   WriteSession session_;
   WriteSessions::Ticket ticket_;  // Empty if the client supplied its own session.

@@ -19,9 +19,9 @@ namespace vectron::gateway {
 // the part was already applied, and otherwise applies its own points once. The same holds for
 // client sessions.
 //
-// A shard retains a bounded number of outcomes per session, and one long-retried write would keep
-// acked_below from advancing. A session therefore issues at most kWindow sequences beyond
-// acked_below and is then replaced by a new one.
+// A shard retains a bounded number of outcomes per session, and one write that is retried for a
+// long time would keep acked_below from advancing. A session therefore issues at most kWindow
+// sequences beyond acked_below and is then replaced by a new one.
 class WriteSessions {
  public:
   // Must be below the 1,024 outcomes per session that consensus::SessionTable retains.

@@ -544,7 +544,7 @@ void Node::PublishReadiness(StatusOr<std::string> readiness) {
 StatusOr<std::string> Node::Readiness() const {
   MutexLock lock(mutex_);
   if (readiness_.has_value()) return *readiness_;
-  return frontend_->Starting();
+  return frontend_->StartingError();
 }
 
 Status Node::ListenAll() {

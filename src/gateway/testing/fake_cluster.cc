@@ -131,7 +131,8 @@ class FakeCluster::Worker final : public cluster::WorkerApi {
     done(std::move(result));
   }
 
-  // A frozen replica does not wait for the mark, so it reports a different hash.
+  // A frozen replica does not catch up to the log index `request.mark`, so it reports a different
+  // hash.
   void Verify(cluster::VerifyRequest request, Callback<cluster::ContentHash> done) override {
     StatusOr<cluster::ContentHash> result;
     {

@@ -64,7 +64,7 @@ class FakeCluster final : public cluster::PlacementApi {
   void Split(const std::string& collection, ShardId shard);
 
   cluster::CollectionInfo Info(const std::string& collection);
-  // Returns every attempt, in order of arrival.
+  // Return every write or read request received, including retries, in order of arrival.
   std::vector<cluster::WriteRequest> Writes();
   std::vector<std::pair<NodeId, cluster::ReadOptions>> Reads();
   std::vector<PointId> IdsOn(ShardId shard);

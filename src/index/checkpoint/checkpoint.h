@@ -86,14 +86,14 @@ class CheckpointReader {
 
  private:
   struct Worker;
-  using ReadRun = Status (CheckpointReader::*)(const CheckpointFile& file,
-                                               const CheckpointFile::Run& run, Worker* worker);
+  using RunReader = Status (CheckpointReader::*)(const CheckpointFile& file,
+                                                 const CheckpointFile::Run& run, Worker* worker);
 
   Status ReserveSlots(const CheckpointFile& file);
   Status CheckOptions(const CheckpointFile& file) const;
   Status ReadRanges(const CheckpointFile& file);
   // Calls `read` for every run, using one thread per worker.
-  Status ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers, ReadRun read);
+  Status ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers, RunReader read);
   Status ReadVectors(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
   // Returns false if the vector is invalid.
   bool RestoreRow(Slot slot, const std::byte* row, bool bytes, Worker* worker);

@@ -170,7 +170,7 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
 
 // Threads claim runs in file order, so reads are nearly sequential.
 Status CheckpointReader::ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers,
-                                    ReadRun read) {
+                                    RunReader read) {
   const bool reads_vectors = read == &CheckpointReader::ReadVectors;
   const std::vector<CheckpointFile::Run>& runs = file.runs();
   const auto read_ahead = [&](size_t i) {
