@@ -88,7 +88,7 @@ Status VectorStore::Reserve(uint64_t count) {
 
 // Once the store is large, enables huge pages for the slabs that were mapped while it was small.
 void VectorStore::EnableHugePagesIfLarge() {
-  if (huge_ || memory_bytes() <= kSmallArrayBytesMax) return;
+  if (huge_ || memory_bytes() <= kSmallBytesMax) return;
   huge_ = true;
   for (const auto& slab : slabs_) slab->EnableHugePages();
 }

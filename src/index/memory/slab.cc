@@ -12,7 +12,7 @@ uint32_t SlabShift(size_t stride_bytes) {
 }
 
 uint64_t FootprintBytes(uint64_t bytes) {
-  return RoundUp(bytes, bytes > kSmallArrayBytesMax ? kHugePageBytes : kPageBytes) + kPageBytes;
+  return RoundUp(bytes, bytes > kSmallBytesMax ? kHugePageBytes : kPageBytes) + kPageBytes;
 }
 
 uint64_t Discard(std::byte* start, size_t bytes) {
