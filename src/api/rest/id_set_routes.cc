@@ -13,17 +13,18 @@
 namespace vectron::api::rest {
 namespace {
 
-void Change(const RestContext& context, const CallPtr& call, StatusOr<ChangeIdSet> change) {
+void HandleIdSetChange(const RestContext& context, const CallPtr& call,
+                       StatusOr<ChangeIdSet> change) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   if (!change.ok()) return call->SendError(change.status());
-  const bool deletes = change->kind == ChangeIdSet::Kind::kDelete;
+  const bool is_delete = change->kind == ChangeIdSet::Kind::kDelete;
   call->session()->Write(
       call->param(0), *std::move(change), std::move(options),
-      OnSuccess<gateway::WriteReport>(call, [call, deletes](const gateway::WriteReport& report) {
+      OnSuccess<gateway::WriteReport>(call, [call, is_delete](const gateway::WriteReport& report) {
         if (!report.status.ok()) return SendWriteReport(call, report);
         AddSessionHeader(call, report.token);
-        if (deletes) {
+        if (is_delete) {
           return call->SendOk(report.changed_count > 0 ? "true" : "false");
         }
         std::string out;
@@ -34,22 +35,25 @@ void Change(const RestContext& context, const CallPtr& call, StatusOr<ChangeIdSe
       }));
 }
 
-void Put(const RestContext& context, const CallPtr& call) {
-  Change(context, call, ParsePutIdSet(call->param(1), call->request().body));
+void HandleIdSetPut(const RestContext& context, const CallPtr& call) {
+  HandleIdSetChange(context, call, ParsePutIdSet(call->param(1), call->request().body));
 }
 
-void Add(const RestContext& context, const CallPtr& call) {
-  Change(context, call,
-         ParseIdSetChange(call->param(1), ChangeIdSet::Kind::kAdd, call->request().body));
+void HandleIdSetAdd(const RestContext& context, const CallPtr& call) {
+  HandleIdSetChange(
+      context, call,
+      ParseIdSetChange(call->param(1), ChangeIdSet::Kind::kAdd, call->request().body));
 }
 
-void Remove(const RestContext& context, const CallPtr& call) {
-  Change(context, call,
-         ParseIdSetChange(call->param(1), ChangeIdSet::Kind::kRemove, call->request().body));
+void HandleIdSetRemove(const RestContext& context, const CallPtr& call) {
+  HandleIdSetChange(
+      context, call,
+      ParseIdSetChange(call->param(1), ChangeIdSet::Kind::kRemove, call->request().body));
 }
 
-void Delete(const RestContext& context, const CallPtr& call) {
-  Change(context, call, ChangeIdSet{.name = call->param(1), .kind = ChangeIdSet::Kind::kDelete});
+void HandleIdSetDelete(const RestContext& context, const CallPtr& call) {
+  HandleIdSetChange(context, call,
+                    ChangeIdSet{.name = call->param(1), .kind = ChangeIdSet::Kind::kDelete});
 }
 
 void WriteIdSet(const std::pair<AggregationValue, uint64_t>& set, JsonWriter* json) {
@@ -57,12 +61,12 @@ void WriteIdSet(const std::pair<AggregationValue, uint64_t>& set, JsonWriter* js
   json->Key("count").Value(set.second).End('}');
 }
 
-void Get(const RestContext& context, const CallPtr& call) {
+void HandleIdSetGet(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   // An empty name would select all sets.
-  const Status valid = ValidateIdSetName(call->param(1));
-  if (!valid.ok()) return call->SendError(valid);
+  const Status name_status = ValidateIdSetName(call->param(1));
+  if (!name_status.ok()) return call->SendError(name_status);
   call->session()->Aggregate(
       call->param(0), {IdSetAggregation{call->param(1)}}, std::move(options),
       OnSuccess<gateway::AggregationReport>(call, [call](const gateway::AggregationReport& report) {
@@ -74,7 +78,7 @@ void Get(const RestContext& context, const CallPtr& call) {
       }));
 }
 
-void ListSets(const RestContext& context, const CallPtr& call) {
+void HandleIdSetList(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   call->session()->Aggregate(
@@ -90,7 +94,7 @@ void ListSets(const RestContext& context, const CallPtr& call) {
       }));
 }
 
-void ScrollIdSet(const RestContext& context, const CallPtr& call) {
+void HandleIdSetScroll(const RestContext& context, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, ScrollQuery query,
@@ -114,14 +118,17 @@ void ScrollIdSet(const RestContext& context, const CallPtr& call) {
 
 void AddIdSetRoutes(const RestContext& context, Router* router) {
   const auto add = RouteAdder(context, router);
-  add("GET", "/collections/{collection_name}/id-sets", RouteBody::kNone, ListSets);
-  add("GET", "/collections/{collection_name}/id-sets/{name}", RouteBody::kNone, Get);
-  add("PUT", "/collections/{collection_name}/id-sets/{name}", RouteBody::kJson, Put);
-  add("DELETE", "/collections/{collection_name}/id-sets/{name}", RouteBody::kNone, Delete);
-  add("POST", "/collections/{collection_name}/id-sets/{name}/add", RouteBody::kJson, Add);
-  add("POST", "/collections/{collection_name}/id-sets/{name}/remove", RouteBody::kJson, Remove);
+  add("GET", "/collections/{collection_name}/id-sets", RouteBody::kNone, HandleIdSetList);
+  add("GET", "/collections/{collection_name}/id-sets/{name}", RouteBody::kNone, HandleIdSetGet);
+  add("PUT", "/collections/{collection_name}/id-sets/{name}", RouteBody::kJson, HandleIdSetPut);
+  add("DELETE", "/collections/{collection_name}/id-sets/{name}", RouteBody::kNone,
+      HandleIdSetDelete);
+  add("POST", "/collections/{collection_name}/id-sets/{name}/add", RouteBody::kJson,
+      HandleIdSetAdd);
+  add("POST", "/collections/{collection_name}/id-sets/{name}/remove", RouteBody::kJson,
+      HandleIdSetRemove);
   add("POST", "/collections/{collection_name}/id-sets/{name}/scroll", RouteBody::kJson,
-      ScrollIdSet);
+      HandleIdSetScroll);
 }
 
 }  // namespace vectron::api::rest

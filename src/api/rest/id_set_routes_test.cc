@@ -15,7 +15,7 @@ class IdSetRoutesTest : public RestFixture {
     CreateTestCollection();
     UpsertFourPoints();
   }
-  std::string CountIn(const std::string& name) {
+  std::string CountPointsInSet(const std::string& name) {
     return Result("POST", "/collections/c/points/count",
                   fmt::format(R"({{"filter":{{"must":{{"has_id_set":"{}"}}}}}})", name));
   }
@@ -25,10 +25,10 @@ TEST_F(IdSetRoutesTest, CreatesUpdatesReadsAndFiltersByIdSet) {
   const std::string set = "/collections/c/id-sets/team%20a";
   EXPECT_EQ(Result("PUT", set, fmt::format(R"({{"ids":[1,7,"{}"]}})", kUuid)),
             R"({"changed_count":3})");
-  EXPECT_EQ(CountIn("team a"), R"({"count":2})");
+  EXPECT_EQ(CountPointsInSet("team a"), R"({"count":2})");
   EXPECT_EQ(Result("POST", set + "/add?wait=true", R"({"ids":[1,2]})"), R"({"changed_count":1})");
   EXPECT_EQ(Result("POST", set + "/remove", R"({"ids":[7,8]})"), R"({"changed_count":1})");
-  EXPECT_EQ(CountIn("team a"), R"({"count":3})");
+  EXPECT_EQ(CountPointsInSet("team a"), R"({"count":3})");
   EXPECT_EQ(Result("GET", set), R"({"name":"team a","count":3})");
   EXPECT_EQ(Result("POST", set + "/scroll", "{}"),
             fmt::format(R"({{"ids":[1,2,"{}"],"next_page_offset":null}})", kUuid));
@@ -37,7 +37,7 @@ TEST_F(IdSetRoutesTest, CreatesUpdatesReadsAndFiltersByIdSet) {
   EXPECT_EQ(Result("GET", "/collections/c/id-sets"),
             R"({"id_sets":[{"name":"next","count":0},{"name":"team a","count":3}]})");
   EXPECT_EQ(Result("PUT", set, R"({"rename_from":"next"})"), R"({"changed_count":0})");
-  EXPECT_EQ(CountIn("team a"), R"({"count":0})");
+  EXPECT_EQ(CountPointsInSet("team a"), R"({"count":0})");
   EXPECT_EQ(Result("DELETE", set), "true");
   EXPECT_EQ(Result("DELETE", set), "false");
 }

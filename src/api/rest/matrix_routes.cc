@@ -31,7 +31,7 @@ void WritePairs(const gateway::Matrix& matrix, JsonWriter* json) {
 // Writes the matrix as parallel arrays of row offsets, column offsets and scores. The offsets index
 // into "ids".
 void WriteOffsets(const gateway::Matrix& matrix, JsonWriter* json) {
-  const auto write_column = [&](const char* name, const auto& value_of) {
+  const auto write_array = [&](const char* name, const auto& value_of) {
     json->Key(name).Begin('[');
     for (size_t i = 0; i < matrix.ids.size(); ++i) {
       if (!ChargeWork(matrix.nearest[i].size() * work::kLookup)) break;
@@ -40,12 +40,12 @@ void WriteOffsets(const gateway::Matrix& matrix, JsonWriter* json) {
     json->End(']');
   };
   json->Begin('{');
-  write_column("offsets_row", [](size_t row, const ScoredRecord&) { return row; });
-  write_column("offsets_col", [&](size_t, const ScoredRecord& hit) {
+  write_array("offsets_row", [](size_t row, const ScoredRecord&) { return row; });
+  write_array("offsets_col", [&](size_t, const ScoredRecord& hit) {
     const auto it = std::lower_bound(matrix.ids.begin(), matrix.ids.end(), hit.record.id);
     return static_cast<size_t>(it - matrix.ids.begin());
   });
-  write_column("scores", [](size_t, const ScoredRecord& hit) { return hit.score; });
+  write_array("scores", [](size_t, const ScoredRecord& hit) { return hit.score; });
   json->Key("ids").Begin('[');
   for (const PointId& id : matrix.ids) json->Value(id);
   json->End(']').End('}');
@@ -53,7 +53,7 @@ void WriteOffsets(const gateway::Matrix& matrix, JsonWriter* json) {
 
 using MatrixWriter = void (*)(const gateway::Matrix&, JsonWriter*);
 
-void Send(const CallPtr& call, const gateway::Matrix& matrix, MatrixWriter write) {
+void SendMatrix(const CallPtr& call, const gateway::Matrix& matrix, MatrixWriter write) {
   AddSessionHeader(call, matrix.token);
   std::string out;
   JsonWriter json(&out);
@@ -62,7 +62,7 @@ void Send(const CallPtr& call, const gateway::Matrix& matrix, MatrixWriter write
   status.ok() ? call->SendOk(std::move(out)) : call->SendError(status);
 }
 
-void Run(const RestContext& context, const CallPtr& call, MatrixWriter write) {
+void RunMatrixQuery(const RestContext& context, const CallPtr& call, MatrixWriter write) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kReadParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, const gateway::MatrixQuery request,
@@ -70,7 +70,7 @@ void Run(const RestContext& context, const CallPtr& call, MatrixWriter write) {
   call->session()->QueryMatrix(
       call->param(0), request, std::move(options),
       OnSuccess<gateway::Matrix>(
-          call, [call, write](const gateway::Matrix& matrix) { Send(call, matrix, write); }));
+          call, [call, write](const gateway::Matrix& matrix) { SendMatrix(call, matrix, write); }));
 }
 
 }  // namespace
@@ -78,7 +78,7 @@ void Run(const RestContext& context, const CallPtr& call, MatrixWriter write) {
 void AddMatrixRoutes(const RestContext& context, Router* router) {
   const auto add = [&](const char* pattern, MatrixWriter write) {
     router->Add("POST", pattern, RouteBody::kJson,
-                [=, &context](const CallPtr& call) { Run(context, call, write); });
+                [=, &context](const CallPtr& call) { RunMatrixQuery(context, call, write); });
   };
   add("/collections/{collection_name}/points/search/matrix/pairs", WritePairs);
   add("/collections/{collection_name}/points/search/matrix/offsets", WriteOffsets);

@@ -68,8 +68,8 @@ TEST_F(OpenApiTest, AllReferencesResolve) {
 
 TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
   const Limits limits;
-  const auto message = [&](std::string_view schema, const std::string& body) -> std::string {
-    const auto text = [](const auto& result) { return std::string(result.status().message()); };
+  const auto parse_error = [&](std::string_view schema, const std::string& body) -> std::string {
+    const auto text = [](const auto& result) { return std::string(result.status().parse_error()); };
     if (schema == "CreateCollection") return text(ParseCreateCollection("c", body));
     constexpr std::pair<std::string_view, WriteParser> kWrites[] = {
         {"PointsList", ReadUpsert},           {"PointsBatch", ReadUpsert},
@@ -156,11 +156,11 @@ TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
     auto properties = root_.at_pointer(fmt::format("/components/schemas/{}/properties", schema));
     ASSERT_EQ(properties.error(), simdjson::SUCCESS) << schema;
     for (const auto& [name, description] : dom::object(properties.value())) {
-      EXPECT_THAT(message(schema, fmt::format(R"({{"{}":null}})", name)),
+      EXPECT_THAT(parse_error(schema, fmt::format(R"({{"{}":null}})", name)),
                   Not(HasSubstr("unknown field")))
           << schema << "." << name;
     }
-    EXPECT_THAT(message(schema, R"({"no such member":null})"), HasSubstr("unknown field"))
+    EXPECT_THAT(parse_error(schema, R"({"no such member":null})"), HasSubstr("unknown field"))
         << schema;
   }
 }

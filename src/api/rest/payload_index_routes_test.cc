@@ -20,11 +20,11 @@ class PayloadIndexRoutesTest : public RestFixture {
   static std::string Body(const std::string& field, const std::string& schema) {
     return fmt::format(R"({{"field_name":{},"field_schema":{}}})", field, schema);
   }
-  void Create(const std::string& field, const std::string& schema) {
+  void CreateIndex(const std::string& field, const std::string& schema) {
     EXPECT_THAT(Result("PUT", "/collections/c/index?wait=true", Body(field, schema)),
                 EndsWith(R"("status":"completed"})"));
   }
-  std::string CreateError(const std::string& schema) {
+  std::string CreateIndexError(const std::string& schema) {
     return Error("PUT", "/collections/c/index", Body("\"f\"", schema));
   }
   // Returns the collection's "payload_schema".
@@ -37,13 +37,13 @@ class PayloadIndexRoutesTest : public RestFixture {
 
 TEST_F(PayloadIndexRoutesTest, IndexIsListedUntilDeleted) {
   EXPECT_EQ(Schema(), "{}}");
-  Create(R"("city")", R"("keyword")");
-  Create(R"("city")", R"("keyword")");
-  Create(R"("\"a\".b[].\"c d\"")", R"({"type":"integer","range":false,"lookup":null})");
+  CreateIndex(R"("city")", R"("keyword")");
+  CreateIndex(R"("city")", R"("keyword")");
+  CreateIndex(R"("\"a\".b[].\"c d\"")", R"({"type":"integer","range":false,"lookup":null})");
   EXPECT_EQ(Schema(), R"({"a.b[].\"c d\"":{"data_type":"integer",)"
                       R"("params":{"type":"integer","range":false},"points":0},)"
                       R"("city":{"data_type":"keyword","points":0}}})");
-  Create(R"("city")", R"({"type":"uuid"})");
+  CreateIndex(R"("city")", R"({"type":"uuid"})");
   Result("DELETE", "/collections/c/index/a.b%5B%5D.%22c%20d%22");
   EXPECT_THAT(Result("DELETE", "/collections/c/index/none?wait=true"), HasSubstr("completed"));
   EXPECT_EQ(Schema(), R"({"city":{"data_type":"uuid","points":0}}})");
@@ -65,7 +65,7 @@ TEST_F(PayloadIndexRoutesTest, AllOptionsRoundTrip) {
       R"({"type":"uuid","is_tenant":false})",
   };
   for (const std::string& schema : schemas) {
-    Create("\"f\"", schema);
+    CreateIndex("\"f\"", schema);
     EXPECT_THAT(Schema(), HasSubstr(fmt::format(R"("params":{},"points":0)", schema)));
   }
   // Uses the legacy member name, language codes and unsorted lists.
@@ -76,26 +76,28 @@ TEST_F(PayloadIndexRoutesTest, AllOptionsRoundTrip) {
 }
 
 TEST_F(PayloadIndexRoutesTest, RejectsInvalidIndexDefinitions) {
-  EXPECT_THAT(CreateError(R"("string")"),
+  EXPECT_THAT(CreateIndexError(R"("string")"),
               StartsWith("400 field_schema: 'string' is not a valid payload index type; expected "
                          "one of keyword, integer, float, bool, geo, datetime, text, uuid"));
-  EXPECT_EQ(CreateError("null"), "400 'field_schema' is missing: field types are not inferred");
-  EXPECT_THAT(CreateError(R"({"lookup":true})"), HasSubstr("'type' is missing"));
-  EXPECT_EQ(CreateError(R"({"type":"keyword","lookup":true})"),
+  EXPECT_EQ(CreateIndexError("null"),
+            "400 'field_schema' is missing: field types are not inferred");
+  EXPECT_THAT(CreateIndexError(R"({"lookup":true})"), HasSubstr("'type' is missing"));
+  EXPECT_EQ(CreateIndexError(R"({"type":"keyword","lookup":true})"),
             "400 an index of type keyword has no option 'lookup'");
-  EXPECT_EQ(CreateError(R"({"type":"integer","lowercase":true})"),
+  EXPECT_EQ(CreateIndexError(R"({"type":"integer","lowercase":true})"),
             "400 an index of type integer has no option 'lowercase'");
-  EXPECT_EQ(CreateError(R"({"type":"integer","lookup":false,"range":false})"),
+  EXPECT_EQ(CreateIndexError(R"({"type":"integer","lookup":false,"range":false})"),
             "422 Validation error: the 'lookup' and 'range' capabilities can't be both disabled");
-  EXPECT_EQ(CreateError(R"({"type":"text","min_token_len":9,"max_token_len":8})"),
+  EXPECT_EQ(CreateIndexError(R"({"type":"text","min_token_len":9,"max_token_len":8})"),
             "400 min_token_len is 9, which is more than max_token_len, 8");
-  EXPECT_THAT(CreateError(R"({"type":"text","stopwords":"klingon"})"),
+  EXPECT_THAT(CreateIndexError(R"({"type":"text","stopwords":"klingon"})"),
               StartsWith("400 no stop words are available for language 'klingon'"));
-  EXPECT_THAT(CreateError(R"({"type":"text","stemmer":{"type":"snowball"}})"),
+  EXPECT_THAT(CreateIndexError(R"({"type":"text","stemmer":{"type":"snowball"}})"),
               HasSubstr("snowball requires a 'language'"));
-  EXPECT_THAT(CreateError(R"({"type":"text","tokenizer":"words"})"),
+  EXPECT_THAT(CreateIndexError(R"({"type":"text","tokenizer":"words"})"),
               HasSubstr("not a valid tokenizer"));
-  EXPECT_THAT(CreateError(R"({"type":"geo","radius":1})"), HasSubstr("unknown field 'radius'"));
+  EXPECT_THAT(CreateIndexError(R"({"type":"geo","radius":1})"),
+              HasSubstr("unknown field 'radius'"));
   EXPECT_THAT(Error("PUT", "/collections/c/index", Body(R"("a b")", R"("geo")")),
               StartsWith("400 'a b' is not a valid payload path"));
   EXPECT_EQ(Error("PUT", "/collections/c/index", R"({"field_schema":"geo"})"),

@@ -64,8 +64,8 @@ void GetPoint(const RestContext& context, const CallPtr& call) {
       }));
 }
 
-void SendPage(const CallPtr& call, const gateway::RecordsReport& report,
-              const ScrollRequestBody& request) {
+void SendScrollPage(const CallPtr& call, const gateway::RecordsReport& report,
+                    const ScrollRequestBody& request) {
   AddSessionHeader(call, report.token);
   std::string out;
   JsonWriter json(&out);
@@ -90,7 +90,7 @@ void Scroll(const RestContext& context, const CallPtr& call) {
       call->param(0), query, select, std::move(options),
       OnSuccess<gateway::RecordsReport>(
           call, [call, request = std::move(request)](const gateway::RecordsReport& report) {
-            SendPage(call, report, request);
+            SendScrollPage(call, report, request);
           }));
 }
 

@@ -40,7 +40,7 @@ Status WriteHits(const ParsedQuery& query, const std::vector<ScoredRecord>& hits
 }
 
 // Returns the extra response members that accompany "result".
-std::string WriteExtra(const gateway::SearchReport& report, bool allow_partial) {
+std::string ExtraMembersJson(const gateway::SearchReport& report, bool allow_partial) {
   std::string extra;
   JsonWriter json(&extra);
   if (allow_partial) {
@@ -52,8 +52,8 @@ std::string WriteExtra(const gateway::SearchReport& report, bool allow_partial) 
   return extra;
 }
 
-void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<ParsedQuery>> parsed,
-         ResponseShape shape) {
+void RunQueries(const RestContext& context, const CallPtr& call,
+                StatusOr<std::vector<ParsedQuery>> parsed, ResponseShape shape) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kSearchParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, std::vector<ParsedQuery> queries, std::move(parsed));
@@ -78,7 +78,7 @@ void Run(const RestContext& context, const CallPtr& call, StatusOr<std::vector<P
           if (!status.ok()) return call->SendError(status);
         }
         if (is_batch) json.End(']');
-        call->SendOk(std::move(out), WriteExtra(report, allow_partial));
+        call->SendOk(std::move(out), ExtraMembersJson(report, allow_partial));
       }));
 }
 
@@ -94,12 +94,12 @@ void AddQueryRoutes(const RestContext& context, Router* router) {
       if (!query.ok()) return call->SendError(query.status());
       std::vector<ParsedQuery> queries;
       queries.push_back(*std::move(query));
-      Run(context, call, std::move(queries), shape);
+      RunQueries(context, call, std::move(queries), shape);
     });
   };
   const auto add_many = [&](const char* pattern, ParseMany parse, ResponseShape shape) {
     router->Add("POST", pattern, RouteBody::kJson, [=, &context](const CallPtr& call) {
-      Run(context, call, parse(call->request().body, context.limits), shape);
+      RunQueries(context, call, parse(call->request().body, context.limits), shape);
     });
   };
   add_one("/collections/{collection_name}/points/query", ParseQuery, ResponseShape::kPoints);

@@ -22,7 +22,8 @@ class BackupService;
 
 namespace vectron::api::rest {
 
-// For /readyz: warnings, one per line, or the reason why the node is not ready. Must not block.
+// Backs /readyz. Returns warnings, one per line, if the node is ready, and an error otherwise. Must
+// not block.
 using ReadinessSource = std::function<StatusOr<std::string>()>;
 
 struct RestOptions {
@@ -44,7 +45,8 @@ struct RestContext {
   Duration default_timeout;
   ReadinessSource readiness = nullptr;
   backup::BackupService* backups = nullptr;
-  // For handlers that block on a backup target. Long transfers must not delay the others.
+  // Pools for handlers that block on a backup target. Uploads and downloads have their own pool so
+  // that they do not delay short requests.
   ThreadPool* backup_pool = nullptr;
   ThreadPool* transfer_pool = nullptr;
   int64_t started_at_ms = 0;  // Wall-clock time.

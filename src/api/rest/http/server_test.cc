@@ -35,7 +35,7 @@ class HttpServerTest : public ::testing::Test {
   }
 
   // Waits up to 5 s until at most `count` connections remain.
-  void WaitForConnections(size_t count) {
+  void WaitForConnectionsAtMost(size_t count) {
     for (int i = 0; i < 500 && server_->connection_count() > count; ++i) usleep(10'000);
     EXPECT_LE(server_->connection_count(), count);
   }
@@ -301,7 +301,7 @@ TEST_F(HttpServerTest, RejectsMalformedHttp) {
 
 TEST_F(HttpServerTest, ErrorNamesTheInvalidHeader) {
   Start();
-  const auto error = [&](const std::string& headers) {
+  const auto error_body = [&](const std::string& headers) {
     auto client = Connect();
     EXPECT_TRUE(client->Send("PUT / HTTP/1.1\r\n" + headers + "\r\n0\r\n\r\n"));
     const auto response = client->Read();
@@ -309,13 +309,14 @@ TEST_F(HttpServerTest, ErrorNamesTheInvalidHeader) {
     return response.body;
   };
   const std::string chunked = "Transfer-Encoding: chunked\r\n";
-  EXPECT_THAT(error(chunked), HasSubstr("no Host header"));
-  EXPECT_THAT(error("Host: x\r\nHost: x\r\n" + chunked), HasSubstr("more than one Host header"));
+  EXPECT_THAT(error_body(chunked), HasSubstr("no Host header"));
+  EXPECT_THAT(error_body("Host: x\r\nHost: x\r\n" + chunked),
+              HasSubstr("more than one Host header"));
   for (const std::string codings :
        {"Transfer-Encoding: gzip, chunked\r\n", "Transfer-Encoding: chunked, chunked\r\n",
         "Transfer-Encoding: gzip\r\nTransfer-Encoding: chunked\r\n",
         "Transfer-Encoding: identity, chunked\r\n"}) {
-    EXPECT_THAT(error("Host: x\r\n" + codings),
+    EXPECT_THAT(error_body("Host: x\r\n" + codings),
                 HasSubstr("only supported transfer encoding is chunked"))
         << codings;
   }
@@ -420,7 +421,7 @@ TEST_F(HttpServerTest, WriteTimeoutFiresWhenClientMakesNoProgress) {
   auto client = Connect();
   ASSERT_TRUE(client->Send(MakeRequest("GET", "/large", "")));
   const TimePoint begin = SystemClock().Now();
-  WaitForConnections(0);
+  WaitForConnectionsAtMost(0);
   EXPECT_LT(SystemClock().Now() - begin, milliseconds(2'000));
 }
 
@@ -443,7 +444,7 @@ TEST_F(HttpServerTest, LimitsTotalSizeOfUnreadResponses) {
   ASSERT_TRUE(first->Send(MakeRequest("GET", "/large", "")));
   ASSERT_TRUE(first->Peek());
   first.reset();
-  WaitForConnections(1);
+  WaitForConnectionsAtMost(1);
   EXPECT_EQ(second->Do("GET", "/large").status, 200);
 }
 

@@ -47,9 +47,9 @@ struct HttpResponse {
   int status = 200;
   std::string content_type = "application/json";
   std::string body;
-  // In addition to those that the server sets.
+  // Headers to send in addition to those that the server sets.
   std::vector<std::pair<std::string, std::string>> headers;
-  // This many more bytes follow `body`, through HttpExchange::WriteBody.
+  // Number of bytes that follow `body`. The handler sends them with HttpExchange::WriteBody.
   uint64_t streamed_bytes = 0;
 };
 
@@ -75,8 +75,8 @@ class HttpExchange {
   // Sends the response. Does nothing if it was already called or the client has disconnected.
   virtual void Respond(HttpResponse response) = 0;
 
-  // These two stream a body. They block, so never call them on a server thread. They return
-  // CANCELLED once the connection has failed or timed out.
+  // ReadBody and WriteBody stream a body in chunks. They block, so never call them on a server
+  // thread. They return CANCELLED once the connection has failed or timed out.
   //
   // Returns the next chunk, of about 1 MiB, of a body that the server has left unread (see
   // HttpServerOptions::streams_body). The chunk is empty only at the end.

@@ -17,13 +17,13 @@ int HexDigit(char c) {
 }
 
 // '+' is a space in a query string and a literal plus sign in a path.
-enum class Plus { kLiteral, kSpace };
+enum class PlusSign { kLiteral, kSpace };
 
-StatusOr<std::string> Decode(std::string_view text, Plus plus) {
+StatusOr<std::string> PercentDecode(std::string_view text, PlusSign plus) {
   std::string out;
   out.reserve(text.size());
   for (size_t i = 0; i < text.size(); ++i) {
-    if (text[i] == '+' && plus == Plus::kSpace) {
+    if (text[i] == '+' && plus == PlusSign::kSpace) {
       out.push_back(' ');
       continue;
     }
@@ -88,7 +88,7 @@ StatusOr<Target> ParseTarget(std::string_view target) {
   Target parsed;
   if (!path.empty()) {
     VECTRON_RETURN_IF_ERROR(ForEachPart(path, '/', [&](std::string_view part) -> Status {
-      VECTRON_ASSIGN_OR_RETURN(std::string segment, Decode(part, Plus::kLiteral));
+      VECTRON_ASSIGN_OR_RETURN(std::string segment, PercentDecode(part, PlusSign::kLiteral));
       parsed.segments.push_back(std::move(segment));
       return OkStatus();
     }));
@@ -98,10 +98,11 @@ StatusOr<Target> ParseTarget(std::string_view target) {
       ForEachPart(target.substr(query_start + 1), '&', [&](std::string_view part) -> Status {
         if (part.empty()) return OkStatus();
         const size_t equals = part.find('=');
-        VECTRON_ASSIGN_OR_RETURN(std::string key, Decode(part.substr(0, equals), Plus::kSpace));
+        VECTRON_ASSIGN_OR_RETURN(std::string key,
+                                 PercentDecode(part.substr(0, equals), PlusSign::kSpace));
         std::string value;
         if (equals != std::string_view::npos) {
-          VECTRON_ASSIGN_OR_RETURN(value, Decode(part.substr(equals + 1), Plus::kSpace));
+          VECTRON_ASSIGN_OR_RETURN(value, PercentDecode(part.substr(equals + 1), PlusSign::kSpace));
         }
         parsed.query.emplace_back(std::move(key), std::move(value));
         return OkStatus();
