@@ -15,15 +15,15 @@ double NormalTailProbability(double deviations) {
   return 0.5 * std::erfc(deviations / std::sqrt(2.0));
 }
 
-QuantizationNoise::QuantizationNoise(const float* exact, const float* coded, size_t count) {
+QuantizationNoise::QuantizationNoise(const float* exact, const float* approximate, size_t count) {
   if (count == 0) return;
-  for (size_t i = 0; i < count; ++i) bias_ += exact[i] - static_cast<double>(coded[i]);
+  for (size_t i = 0; i < count; ++i) bias_ += exact[i] - static_cast<double>(approximate[i]);
   bias_ /= static_cast<double>(count);
   // Use the mean absolute deviation, which is less sensitive to outliers than the variance. This
   // factor converts it to the standard deviation of a normal distribution.
   constexpr double kMadToStddev = 1.2533;
   double sum = 0;
-  for (size_t i = 0; i < count; ++i) sum += std::abs(exact[i] - Exact(coded[i]));
+  for (size_t i = 0; i < count; ++i) sum += std::abs(exact[i] - Exact(approximate[i]));
   deviation_ = kMadToStddev * sum / static_cast<double>(count);
 }
 

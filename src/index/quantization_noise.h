@@ -15,13 +15,13 @@ double NormalTailProbability(double deviations);
 // normally distributed noise.
 class QuantizationNoise {
  public:
-  // `coded[i]` approximates `exact[i]`.
-  QuantizationNoise(const float* exact, const float* coded, size_t count);
+  // `approximate[i]` approximates `exact[i]`.
+  QuantizationNoise(const float* exact, const float* approximate, size_t count);
 
   double bias() const { return bias_; }
   double deviation() const { return deviation_; }
-  // Returns the expected exact distance of a vector with the approximate distance `coded`.
-  double Exact(double coded) const { return coded + bias_; }
+  // Returns the expected exact distance of a vector with the approximate distance `approximate`.
+  double Exact(double approximate) const { return approximate + bias_; }
   // Returns the expected fraction of vectors at the exact distances `nearest` that a search missed
   // because noise pushed them past `bound`, the approximate distance at which it pruned.
   double ExpectedRecallLoss(const float* nearest, size_t count, double bound) const;
@@ -33,15 +33,17 @@ class QuantizationNoise {
 
 // Tracks the moving average of how often an operation on quantized codes had to be repeated on
 // floats. Each generation of codes has its own tracker. Thread-safe; a race can only lose a single
-// report.
+// sample.
 class FallbackTracker {
  public:
-  // Returns whether an operation should start on codes. If the fallback rate exceeds
-  // `fallback_rate_max`, only one operation in 16 does, so that an improvement is still detected.
+  // Returns whether an operation should try the quantized codes first. If the fallback rate exceeds
+  // `fallback_rate_max`, returns true for only one call in 16, so that a drop in the rate is still
+  // detected.
   bool ShouldTryCodes(double fallback_rate_max) const {
     return fallback_rate() <= fallback_rate_max ||
            tries_.fetch_add(1, std::memory_order_relaxed) % kProbePeriod == 0;
   }
+  // Records whether an operation on codes had to be repeated on floats.
   void RecordFallback(bool needs_fallback) const;
   double fallback_rate() const {
     return static_cast<double>(scaled_rate_.load(std::memory_order_relaxed)) / kOne;

@@ -86,34 +86,34 @@ TEST(Quantizer, DistancesApproximateExactDistances) {
       const Vectors vectors = ClusteredVectors(300, 64, 1, 20, {1.0f, scale, 1.0f, 0.1f});
       const Sq8Quantizer quantizer = TrainOn(metric, vectors);
       const auto& query = vectors[0];
-      double spread = 0;
+      double truth_squares = 0;
       double error = 0;
       for (const auto& vector : vectors) {
         const double truth = TrueDistance(metric, query, vector);
         const double difference =
             quantizer.ToMetric(CodeDistance(quantizer, query, vector)) - truth;
-        spread += truth * truth;
+        truth_squares += truth * truth;
         error += difference * difference;
       }
-      EXPECT_LT(std::sqrt(error / spread), 0.01) << MetricName(metric) << " " << scale;
+      EXPECT_LT(std::sqrt(error / truth_squares), 0.01) << MetricName(metric) << " " << scale;
     }
   }
 }
 
-// Covers factors both inside and outside the range of floats.
+// Covers both the float and the double code path of Sq8Quantizer::PrepareDot.
 TEST(Quantizer, InnerProductsAreAccurateAtAllMagnitudes) {
   for (const float size : {1e-16f, 1e-8f, 1.0f, 1e8f, 1e16f}) {
     const Vectors vectors = ClusteredVectors(300, 64, 1, 20, {size});
     const Sq8Quantizer quantizer = TrainOn(Metric::kDot, vectors);
-    double spread = 0;
+    double truth_squares = 0;
     double error = 0;
     for (const auto& vector : vectors) {
       const double truth = TrueDistance(Metric::kDot, vectors[0], vector);
       const double difference = CodeDistance(quantizer, vectors[0], vector) - truth;
-      spread += truth * truth;
+      truth_squares += truth * truth;
       error += difference * difference;
     }
-    EXPECT_LT(std::sqrt(error / spread), 0.01) << size;
+    EXPECT_LT(std::sqrt(error / truth_squares), 0.01) << size;
   }
 }
 
@@ -173,10 +173,10 @@ TEST(Quantizer, DetectsValuesOnBothSidesOfNarrowRange) {
   for (const float offset : {-20.0f, 20.0f}) {
     std::vector<float> other = vectors[0];
     other[1] += offset;
-    const double seen = quantizer.ToMetric(CodeDistance(quantizer, vectors[0], other));
-    // The value is clipped, but well outside the trained range.
-    EXPECT_GT(seen, 10) << offset;
-    EXPECT_LT(seen, 21) << offset;
+    const double distance = quantizer.ToMetric(CodeDistance(quantizer, vectors[0], other));
+    // The value may be clipped, but its code must still be far outside the trained range.
+    EXPECT_GT(distance, 10) << offset;
+    EXPECT_LT(distance, 21) << offset;
   }
 }
 

@@ -93,13 +93,13 @@ RabitqQuantizer RabitqQuantizer::Train(Metric metric, size_t dimension, uint32_t
   const RabitqQuantizer centered(metric, bits, TrimmedMean(dimension, count, sample), 1, kernels);
   std::vector<float> row(dimension);
   std::vector<double> residual(dimension);
-  std::vector<double> spreads(count);
+  std::vector<double> radii(count);
   for (size_t i = 0; i < count; ++i) {
     sample(i, row.data());
-    spreads[i] = centered.Spread(centered.SplitVector(row.data(), residual.data()));
+    radii[i] = centered.ResidualRadius(centered.SplitVector(row.data(), residual.data()));
   }
   // Vectors from the same distribution exceed this radius too rarely to trigger retraining.
-  const float radius = Saturate(1.1 * Quantile(std::move(spreads), 0.998));
+  const float radius = Saturate(1.1 * Quantile(std::move(radii), 0.998));
   return RabitqQuantizer(metric, bits, centered.centroid_, radius > 0 ? radius : 1, kernels);
 }
 
@@ -113,7 +113,7 @@ RabitqQuantizer::RabitqQuantizer(Metric metric, uint32_t bits, std::vector<float
       centroid_(std::move(centroid)),
       axis_(centroid_.begin(), centroid_.end()),
       radius_(radius),
-      unit_(metric == Metric::kL2 ? 1 / (static_cast<double>(radius) * radius) : 1),
+      distance_scale_(metric == Metric::kL2 ? 1 / (static_cast<double>(radius) * radius) : 1),
       rotation_(packed_bytes_ * 8 / bits) {
   static_assert(sizeof(Factors) == kLowBitFactorBytes);
   VECTRON_CHECK(metric != Metric::kManhattan && (bits == 1 || bits == 2 || bits == 4));
@@ -123,7 +123,7 @@ RabitqQuantizer::RabitqQuantizer(Metric metric, uint32_t bits, std::vector<float
   for (double& x : axis_) x = length > 0 ? x / length : 0;
 }
 
-// Uses doubles, in which no product or sum of floats overflows or underflows.
+// Computes in doubles, so that products and sums of floats cannot overflow or underflow.
 RabitqQuantizer::Split RabitqQuantizer::SplitVector(const float* vector, double* residual) const {
   const size_t count = dimension();
   Split split;
@@ -151,19 +151,20 @@ const float* RabitqQuantizer::RotatedResidual(const float* vector, Split* split)
   return direction;
 }
 
-double RabitqQuantizer::Spread(const Split& split) const {
+double RabitqQuantizer::ResidualRadius(const Split& split) const {
   if (metric() == Metric::kL2 || split.norm == 0) return split.norm;
   return split.norm / std::hypot(split.along, split.norm);
 }
 
-// Level u of a component stands for the grid coordinate 2u - top, an odd integer.
+// Each component is stored as a level u in [0, max_level], which represents the grid coordinate 2u
+// - max_level, an odd integer.
 size_t RabitqQuantizer::Encode(const float* vector, uint8_t* code) const {
   Split split;
   const float* const direction = RotatedResidual(vector, &split);
   const size_t count = rotation_.dimension();
   const size_t bytes = packed_bytes_;
-  const int top = (1 << bits_) - 1;
-  const float middle = static_cast<float>(top + 1) / 2;
+  const int max_level = (1 << bits_) - 1;
+  const float middle = static_cast<float>(max_level + 1) / 2;
   const float inverse_step = std::sqrt(static_cast<float>(count)) / GridStep(bits_);
   thread_local std::vector<float> grid_buffer;
   grid_buffer.resize(count);
@@ -172,9 +173,9 @@ size_t RabitqQuantizer::Encode(const float* vector, uint8_t* code) const {
   for (size_t first = 0, shift = 0; first < count; first += bytes, shift += bits_) {
     for (size_t i = 0; i < bytes; ++i) {
       const int unclamped = static_cast<int>(direction[first + i] * inverse_step + middle);
-      const int level = std::min(std::max(unclamped, 0), top);
+      const int level = std::min(std::max(unclamped, 0), max_level);
       code[i] = static_cast<uint8_t>(code[i] | level << shift);
-      grid[first + i] = static_cast<float>(2 * level - top);
+      grid[first + i] = static_cast<float>(2 * level - max_level);
     }
   }
   const double length = std::sqrt(SumOfProducts(grid, grid, count));
@@ -184,15 +185,15 @@ size_t RabitqQuantizer::Encode(const float* vector, uint8_t* code) const {
                         .gain = product > 0 ? std::max(Saturate(length / product), 1.0f) : 1.0f,
                         .inverse_length = static_cast<float>(1 / length)};
   std::memcpy(code + bytes, &factors, sizeof(factors));
-  return Spread(split) > radius_ ? dimension() : 0;
+  return ResidualRadius(split) > radius_ ? dimension() : 0;
 }
 
 void RabitqQuantizer::Decode(const uint8_t* code, float* vector) const {
-  const int top = (1 << bits_) - 1;
+  const int max_level = (1 << bits_) - 1;
   std::vector<float> grid(rotation_.dimension());
   for (size_t first = 0, shift = 0; first < grid.size(); first += packed_bytes_, shift += bits_) {
     for (size_t i = 0; i < packed_bytes_; ++i) {
-      grid[first + i] = static_cast<float>(2 * (code[i] >> shift & top) - top);
+      grid[first + i] = static_cast<float>(2 * (code[i] >> shift & max_level) - max_level);
     }
   }
   rotation_.Invert(grid.data());
@@ -218,7 +219,7 @@ bool RabitqQuantizer::IsValid(const uint8_t* code) const {
 }
 
 int8_t* RabitqQuantizer::ResetQuery(const Split& split, PreparedQuery* prepared) const {
-  prepared->residual = {.along = split.along, .norm = split.norm, .unit = unit_};
+  prepared->residual = {.along = split.along, .norm = split.norm, .unit = distance_scale_};
   const size_t bytes = plane_bytes_ * 8 / bits_;
   return static_cast<int8_t*>(std::memset(prepared->values.Resize(bytes), 0, bytes));
 }
@@ -251,12 +252,12 @@ void RabitqQuantizer::Prepare(const float* query, PreparedQuery* prepared) const
 void RabitqQuantizer::PrepareCode(const uint8_t* code, PreparedQuery* prepared) const {
   const Factors factors = FactorsOf(code);
   int8_t* plane = ResetQuery({factors.along, factors.norm}, prepared);
-  const int top = (1 << bits_) - 1;
+  const int max_level = (1 << bits_) - 1;
   const size_t bytes = packed_bytes_;
   int32_t sum = 0;
   for (uint32_t shift = 0; shift < 8; shift += bits_, plane += plane_bytes_) {
     for (size_t i = 0; i < bytes; ++i) {
-      const auto coordinate = static_cast<int8_t>(2 * (code[i] >> shift & top) - top);
+      const auto coordinate = static_cast<int8_t>(2 * (code[i] >> shift & max_level) - max_level);
       plane[i] = coordinate;
       sum += coordinate;
     }
@@ -266,14 +267,14 @@ void RabitqQuantizer::PrepareCode(const uint8_t* code, PreparedQuery* prepared) 
   prepared->residual.sum = sum;
 }
 
-double RabitqQuantizer::Base(const ResidualQuery& query, const Factors& row) const {
+double RabitqQuantizer::BaseDistance(const ResidualQuery& query, const Factors& row) const {
   if (metric() == Metric::kL2) {
     return query.norm * query.norm + static_cast<double>(row.norm) * row.norm;
   }
   return (is_dot() ? 0 : 1) - query.along * row.along;
 }
 
-double RabitqQuantizer::Weight(const ResidualQuery& query, const Factors& row) const {
+double RabitqQuantizer::CosineWeight(const ResidualQuery& query, const Factors& row) const {
   return (metric() == Metric::kL2 ? 2 : 1) * query.norm * row.norm;
 }
 
@@ -290,12 +291,13 @@ void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* 
     for (size_t i = 0; i < batch; ++i) {
       const Factors row = FactorsOf(rows[first + i]);
       const double cosine = (2 * sums[i] - excess) * query.step * row.inverse_length;
-      const double base = Base(query, row);
+      const double base = BaseDistance(query, row);
       double distance = 0;
       if (query.code_gain == 0) {
-        distance = base - Weight(query, row) * cosine * row.gain;
+        distance = base - CosineWeight(query, row) * cosine * row.gain;
       } else {
-        distance = base - Weight(query, row) * UndoShrinkage(cosine, query.code_gain * row.gain);
+        distance =
+            base - CosineWeight(query, row) * UndoShrinkage(cosine, query.code_gain * row.gain);
         // The graph recognizes duplicates by a distance of 0.
         if (!is_dot() && distance < kFactorError * (metric() == Metric::kL2 ? base : 1)) {
           distance = 0;
@@ -309,7 +311,7 @@ void RabitqQuantizer::Distances(const PreparedQuery& prepared, const std::byte* 
 double RabitqQuantizer::ToMetric(float distance) const {
   if (is_dot()) return distance;
   if (metric() == Metric::kCosine) return std::clamp(distance, 0.0f, 2.0f);
-  return std::min<double>(std::sqrt(std::max(distance, 0.0f) / unit_), FLT_MAX);
+  return std::min<double>(std::sqrt(std::max(distance, 0.0f) / distance_scale_), FLT_MAX);
 }
 
 float RabitqQuantizer::Norm(const uint8_t* code) const {
@@ -319,7 +321,7 @@ float RabitqQuantizer::Norm(const uint8_t* code) const {
 
 // The scaled grid point is the residual's direction plus an orthogonal error of squared norm
 // gain^2 - 1. The error points in a random direction, and only the part of the query that is
-// orthogonal to the residual is affected by it (section 3.2 of the first paper).
+// orthogonal to the residual is affected by it (section 3.2 of Gao and Long, 2024).
 double RabitqQuantizer::ZScore(const PreparedQuery& prepared, const uint8_t* code, double distance,
                                float estimate) const {
   if (std::isinf(estimate)) return HUGE_VAL;
@@ -330,8 +332,8 @@ double RabitqQuantizer::ZScore(const PreparedQuery& prepared, const uint8_t* cod
     return 0;
   }
   const double mean = metric() == Metric::kL2 ? distance * distance : distance;
-  const double base = Base(query, row);
-  const double weight = Weight(query, row);
+  const double base = BaseDistance(query, row);
+  const double weight = CosineWeight(query, row);
   const double cosine = weight > 0 ? std::clamp((base - mean) / weight, -1.0, 1.0) : 0;
   const double gain_square = static_cast<double>(row.gain) * row.gain;
   const double variance =

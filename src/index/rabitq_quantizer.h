@@ -34,7 +34,8 @@ class RabitqQuantizer final : public Quantizer {
   RabitqQuantizer(Metric metric, uint32_t bits, std::vector<float> centroid, float radius,
                   const Kernels& kernels);
 
-  // Counts all components as out of range if the residual exceeds radius(), and otherwise none.
+  // Returns dimension(), meaning that all components are out of range, if the residual exceeds
+  // radius(). Otherwise returns 0.
   size_t Encode(const float* vector, uint8_t* code) const override;
   void Decode(const uint8_t* code, float* vector) const override;
   void Prepare(const float* query, PreparedQuery* prepared) const override;
@@ -46,20 +47,20 @@ class RabitqQuantizer final : public Quantizer {
   double ToMetric(float distance) const override;
   float Norm(const uint8_t* code) const override;
 
-  // Assumes that the vector of `code` is at `distance` from the query, in the units of
-  // Hit::distance, and returns by how many standard deviations `estimate` exceeds the mean result
-  // of Distances() for it. A large value shows that the vector is farther away. `prepared` must
-  // come from Prepare.
+  // Returns the z-score of `estimate`, the result of Distances() for `code`, under the hypothesis
+  // that the true distance is `distance` (in the units of Hit::distance). A large value means that
+  // the vector is almost certainly farther away than `distance`. `prepared` must come from Prepare.
   double ZScore(const PreparedQuery& prepared, const uint8_t* code, double distance,
                 float estimate) const;
 
-  // Returns whether `code`, which comes from a file, is safe to compute with.
+  // Returns whether the factors of `code` are finite and in range. Used on codes loaded from a
+  // file.
   bool IsValid(const uint8_t* code) const;
 
   uint32_t bits() const { return bits_; }
   const std::vector<float>& centroid() const { return centroid_; }
-  // A bound on nearly all residuals of the training sample. It is relative to the norm of the
-  // vector for cosine and dot.
+  // An upper bound on the residual norm of nearly all training vectors. It is relative to the norm
+  // of the vector for cosine and dot.
   float radius() const { return radius_; }
 
  private:
@@ -70,6 +71,7 @@ class RabitqQuantizer final : public Quantizer {
     float gain;            // 1 / the cosine between the residual and its grid point.
     float inverse_length;  // 1 / the norm of the grid point.
   };
+  // A vector's component along the centroid and the norm of its residual.
   struct Split {
     double along = 0;
     double norm = 0;
@@ -80,11 +82,13 @@ class RabitqQuantizer final : public Quantizer {
   // Returns the rotated direction of the residual. It is valid until this thread's next call.
   const float* RotatedResidual(const float* vector, Split* split) const;
   // Returns the quantity that radius() bounds.
-  double Spread(const Split& split) const;
+  double ResidualRadius(const Split& split) const;
   Factors FactorsOf(const void* code) const;
-  // A distance is Base() - Weight() * the cosine between the residuals. It is squared for l2.
-  double Base(const ResidualQuery& query, const Factors& row) const;
-  double Weight(const ResidualQuery& query, const Factors& row) const;
+  // A distance is BaseDistance() - CosineWeight() * the cosine between the residuals. It is squared
+  // for l2.
+  double BaseDistance(const ResidualQuery& query, const Factors& row) const;
+  double CosineWeight(const ResidualQuery& query, const Factors& row) const;
+  // Initializes `prepared` from `split` and returns its zeroed buffer for the components.
   int8_t* ResetQuery(const Split& split, PreparedQuery* prepared) const;
 
   uint32_t bits_;
@@ -94,7 +98,7 @@ class RabitqQuantizer final : public Quantizer {
   std::vector<float> centroid_;
   std::vector<double> axis_;  // The direction of the centroid. Unused for l2.
   float radius_;
-  double unit_;  // The factor that keeps squared distances within the range of floats.
+  double distance_scale_;  // The factor that keeps squared distances within the range of floats.
   RandomRotation rotation_;
 };
 

@@ -62,8 +62,8 @@ TEST(RandomRotation, PreservesInnerProductsAndSpreadsEveryAxis) {
   }
 }
 
-// Saved codes are meaningless under another rotation.
-TEST(RandomRotation, NeverChanges) {
+// The rotation must never change, because saved codes can only be decoded with the same rotation.
+TEST(RandomRotation, MatchesGoldenValues) {
   std::vector<float> vector(96);
   std::iota(vector.begin(), vector.end(), 0.0f);
   RandomRotation(vector.size()).Apply(vector.data());
@@ -101,8 +101,8 @@ TEST(PackedKernels, MatchTheDefinitionOnEveryInstructionSet) {
   }
 }
 
-// The second paper reports that errors on unit vectors stay below 5.75 / 2^bits / sqrt(dimension)
-// with a probability above 99.9%. The first shows that the estimator is unbiased.
+// Gao et al. (2025) report that errors on unit vectors stay below 5.75 / 2^bits / sqrt(dimension)
+// with a probability above 99.9%. Gao and Long (2024) show that the estimator is unbiased.
 TEST(RabitqQuantizer, EstimatesAreUnbiasedAndWithinThePublishedBound) {
   constexpr size_t kDimension = 384;
   constexpr int kPairs = 1000;
@@ -111,13 +111,13 @@ TEST(RabitqQuantizer, EstimatesAreUnbiasedAndWithinThePublishedBound) {
     const RabitqQuantizer quantizer(Metric::kDot, bits, std::vector<float>(kDimension), 1,
                                     BestKernels());
     const double bound = 5.75 / (1 << bits) / std::sqrt(kDimension);
-    for (const float shared : {0.0f, 1.0f}) {
+    for (const float correlation : {0.0f, 1.0f}) {
       double sum = 0;
       int beyond_count = 0;
       for (int i = 0; i < kPairs; ++i) {
         const std::vector<float> vector = NormalVector(kDimension, random);
         std::vector<float> query = NormalVector(kDimension, random);
-        for (size_t d = 0; d < kDimension; ++d) query[d] += shared * vector[d];
+        for (size_t d = 0; d < kDimension; ++d) query[d] += correlation * vector[d];
         PreparedQuery prepared;
         quantizer.Prepare(query.data(), &prepared);
         const double error = (EstimateTo(quantizer, prepared, LowBitCode(quantizer, vector)) +

@@ -16,7 +16,8 @@
 namespace vectron::index {
 namespace {
 
-// Uses several accumulators, which the compiler keeps in one SIMD register.
+// Returns the sum of term(a[i], b[i]). Uses several accumulators, which the compiler keeps in one
+// SIMD register.
 template <typename Term>
 float SumOver(const float* a, const float* b, size_t size, Term term) {
   constexpr size_t kLanes = 8;
@@ -31,12 +32,12 @@ float SumOver(const float* a, const float* b, size_t size, Term term) {
   return sum;
 }
 
-float Product(const float* a, const float* b, size_t size) {
+float DotProduct(const float* a, const float* b, size_t size) {
   return SumOver(a, b, size, [](float x, float y) { return x * y; });
 }
 
-// Smaller is nearer. For l2, returns the squared distance. For cosine, the caller must divide by
-// both norms.
+// Returns the distance between two vectors; smaller is nearer. For l2, returns the squared
+// distance. For cosine, the caller must divide by both norms.
 float DistanceOfPair(Metric metric, const float* a, const float* b, size_t size) {
   switch (metric) {
     case Metric::kL2:
@@ -45,7 +46,7 @@ float DistanceOfPair(Metric metric, const float* a, const float* b, size_t size)
       return SumOver(a, b, size, [](float x, float y) { return std::abs(x - y); });
     case Metric::kDot:
     case Metric::kCosine:
-      return -Product(a, b, size);
+      return -DotProduct(a, b, size);
   }
   return 0;
 }
@@ -74,29 +75,29 @@ void MultiIndex::SetDocument(Slot slot, DocumentPtr document) {
   const size_t chunk_index = slot / kChunkSlots;
   const Chunks current = CopyChunks();
   const bool exists = chunk_index < current.size() && current[chunk_index] != nullptr;
-  auto changed =
+  auto new_chunk =
       exists ? std::make_shared<Chunk>(*current[chunk_index]) : std::make_shared<Chunk>();
-  const DocumentPtr before = std::exchange((*changed)[slot % kChunkSlots], document);
+  const DocumentPtr old_document = std::exchange((*new_chunk)[slot % kChunkSlots], document);
   const auto bytes_of = [](const DocumentPtr& doc) {
     return doc == nullptr ? 0 : sizeof(Document) + doc->values.capacity() * sizeof(float);
   };
-  // Destroys the old chunk after the lock is released.
-  std::shared_ptr<const Chunk> other = std::move(changed);
+  // After the swap below, `other` holds the old chunk, which is destroyed outside the lock.
+  std::shared_ptr<const Chunk> other = std::move(new_chunk);
   MutexLock lock(mutex_);
   if (chunk_index >= chunks_.size()) chunks_.resize(chunk_index + 1);
   if (!exists) stats_.memory_bytes += sizeof(Chunk);
   std::swap(chunks_[chunk_index], other);
   stats_.memory_bytes += bytes_of(document);
-  stats_.memory_bytes -= bytes_of(before);
+  stats_.memory_bytes -= bytes_of(old_document);
   stats_.live_count += document == nullptr ? 0 : 1;
-  stats_.live_count -= before == nullptr ? 0 : 1;
+  stats_.live_count -= old_document == nullptr ? 0 : 1;
   stats_.slot_count = slot_count_;
 }
 
-StatusOr<Slot> MultiIndex::TakeSlot() {
-  if (!dead_.empty() && dead_.front().second.expired()) {
-    const Slot slot = dead_.front().first;
-    dead_.pop_front();
+StatusOr<Slot> MultiIndex::AllocateSlot() {
+  if (!deleted_slots_.empty() && deleted_slots_.front().second.expired()) {
+    const Slot slot = deleted_slots_.front().first;
+    deleted_slots_.pop_front();
     return slot;
   }
   if (slot_count_ == options_.slots_max) {
@@ -112,7 +113,7 @@ StatusOr<Slot> MultiIndex::Put(std::span<const float> vectors, uint64_t label) {
         "document has {} components, which is not a positive multiple of the dimension {}",
         vectors.size(), options_.dimension));
   }
-  VECTRON_ASSIGN_OR_RETURN(const Slot slot, TakeSlot());
+  VECTRON_ASSIGN_OR_RETURN(const Slot slot, AllocateSlot());
   SetDocument(slot, std::make_shared<Document>(Document{label, {vectors.begin(), vectors.end()}}));
   return slot;
 }
@@ -126,7 +127,7 @@ uint64_t MultiIndex::Label(Slot slot) const {
 void MultiIndex::Delete(Slot slot) {
   const DocumentPtr document = At(slot);
   VECTRON_CHECK(document != nullptr);
-  dead_.emplace_back(slot, document);
+  deleted_slots_.emplace_back(slot, document);
   SetDocument(slot, nullptr);
 }
 
@@ -147,7 +148,7 @@ float MultiIndex::Distance(std::span<const float> query, std::span<const float> 
   const size_t size = options_.dimension;
   const bool is_cosine = options_.metric == Metric::kCosine;
   const auto norm_of = [&](const float* vector) {
-    const float norm = is_cosine ? std::sqrt(Product(vector, vector, size)) : 1;
+    const float norm = is_cosine ? std::sqrt(DotProduct(vector, vector, size)) : 1;
     return norm == 0 ? 1 : norm;  // A zero vector scores 0.
   };
   std::vector<float> norms;
@@ -225,7 +226,7 @@ StatusOr<std::unique_ptr<MultiIndex>> MultiIndex::Load(const MultiIndexOptions& 
         if (slot >= options.slots_max)
           return Corruption("checkpoint contains a slot beyond the index's limit");
         for (; index->slot_count_ < slot; ++index->slot_count_) {
-          index->dead_.emplace_back(static_cast<Slot>(index->slot_count_), DocumentPtr());
+          index->deleted_slots_.emplace_back(static_cast<Slot>(index->slot_count_), DocumentPtr());
         }
         ++index->slot_count_;
         index->SetDocument(slot, std::make_shared<Document>(Document{label, std::move(values)}));

@@ -21,12 +21,13 @@ struct MultiIndexOptions {
   uint32_t dimension = 0;
   Metric metric = Metric::kCosine;
   uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // Paces checkpoints. Must outlive the index.
+  const Clock* clock = &SystemClock();  // For rate limiting. Must outlive the index.
 };
 
 // An index of multi-vector documents for late interaction. A document's score is the sum, over the
 // query vectors, of the similarity to the document's nearest vector (MaxSim: Khattab and Zaharia,
-// "ColBERT", SIGIR 2020). Distances are summed in the same way; under l2, their squares are.
+// "ColBERT", SIGIR 2020). Distances are summed in the same way, except that l2 sums the squared
+// distances.
 //
 // A search scans every document that passes its filter, so this index is meant for reranking.
 //
@@ -55,7 +56,7 @@ class MultiIndex {
   // Like VectorIndex::Search, but exact, for a query of one or more concatenated vectors.
   StatusOr<std::vector<Hit>> Search(std::span<const float> query,
                                     const SearchOptions& options) const;
-  // Returns the distance as defined for Hit.
+  // Returns the MaxSim distance from `query` to a document, in the units of Hit::distance.
   float Distance(std::span<const float> query, std::span<const float> vectors) const;
   // Returns a bit-exact copy of the stored vectors, or POINT_NOT_FOUND if `slot` is not live.
   StatusOr<std::vector<float>> GetVectors(Slot slot) const;
@@ -86,7 +87,7 @@ class MultiIndex {
   Chunks CopyChunks() const;
   DocumentPtr At(Slot slot) const;
   void SetDocument(Slot slot, DocumentPtr document);
-  StatusOr<Slot> TakeSlot();
+  StatusOr<Slot> AllocateSlot();
   // Calls visit(slot, document) for each document, in slot order.
   template <typename Visit>
   static Status ForEach(const Chunks& chunks, Visit&& visit);
@@ -98,7 +99,7 @@ class MultiIndex {
   IndexStats stats_ ABSL_GUARDED_BY(mutex_);
   // Slots of deleted documents. A slot is reusable once no reader references its document. Apply
   // thread only.
-  std::deque<std::pair<Slot, std::weak_ptr<const Document>>> dead_;
+  std::deque<std::pair<Slot, std::weak_ptr<const Document>>> deleted_slots_;
   uint64_t slot_count_ = 0;
 };
 
