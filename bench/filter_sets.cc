@@ -11,7 +11,7 @@ namespace {
 constexpr size_t kVariedSets = 16;
 constexpr size_t kPivots = 4;
 
-Bitmap Scattered(size_t count, size_t matches, uint64_t seed) {
+Bitmap RandomRows(size_t count, size_t matches, uint64_t seed) {
   Random random(seed);
   Bitmap bitmap(roaring_bitmap_create());
   while (roaring_bitmap_get_cardinality(bitmap.get()) < matches) {
@@ -27,7 +27,7 @@ double SquaredDistance(const float* a, const float* b, size_t dimension) {
 }
 
 // Returns the `matches` rows nearest to `pivot`.
-Bitmap Around(const DataSet& data, const float* pivot, size_t matches) {
+Bitmap NearestRows(const DataSet& data, const float* pivot, size_t matches) {
   std::vector<std::pair<double, uint32_t>> order(data.count());
   for (size_t i = 0; i < data.count(); ++i) {
     order[i] = {SquaredDistance(data.Row(i), pivot, data.dimension), static_cast<uint32_t>(i)};
@@ -44,7 +44,7 @@ FilterSets ClusteredAroundPivots(const DataSet& data, size_t matches, bool near)
   std::vector<size_t> pivots;
   for (size_t p = 0; p < kPivots; ++p) {
     pivots.push_back(random.Below(data.count()));
-    filters.sets.push_back(Around(data, data.Row(pivots[p]), matches));
+    filters.sets.push_back(NearestRows(data, data.Row(pivots[p]), matches));
   }
   for (size_t query = 0; query < data.query_count(); ++query) {
     const auto distance = [&](size_t p) {
@@ -64,7 +64,7 @@ FilterSets ClusteredAroundPivots(const DataSet& data, size_t matches, bool near)
 FilterSets AroundEachQuery(const DataSet& data, size_t matches) {
   FilterSets filters;
   for (size_t query = 0; query < data.query_count(); ++query) {
-    filters.sets.push_back(Around(data, data.Query(query), matches));
+    filters.sets.push_back(NearestRows(data, data.Query(query), matches));
     filters.set_of_query.push_back(query);
   }
   return filters;
@@ -96,7 +96,7 @@ FilterSets MakeFilterSets(MatchLayout layout, const DataSet& data, size_t matche
   FilterSets filters;
   const size_t sets = layout == MatchLayout::kVaried ? kVariedSets : 1;
   for (size_t set = 0; set < sets; ++set) {
-    filters.sets.push_back(Scattered(data.count(), matches, matches + set));
+    filters.sets.push_back(RandomRows(data.count(), matches, matches + set));
   }
   for (size_t query = 0; query < data.query_count(); ++query) {
     filters.set_of_query.push_back(query % sets);

@@ -1,6 +1,6 @@
-// Benchmarks the vector index against the system's hnswlib with the same data and parameters in one
-// run. Rounds alternate between the two so that background load affects both equally. See README.md
-// for usage.
+// Benchmarks the vector index against the system's hnswlib with the same data and parameters in
+// single_thread_qps run. Rounds alternate between the two so that background load affects both
+// equally. See README.md for usage.
 
 #include <fmt/format.h>
 
@@ -27,8 +27,8 @@ namespace vectron::bench {
 namespace {
 
 struct Arguments {
-  // Parallel lists with one entry per data set. If `metrics` is shorter, its last entry is
-  // repeated.
+  // Parallel lists with single_thread_qps entry per data set. If `metrics` is shorter, its last
+  // entry is repeated.
   std::vector<std::string> bases;
   std::vector<std::string> queries;
   std::vector<std::string> truths;
@@ -58,8 +58,8 @@ constexpr uint32_t kReportedEfs[] = {100, 512};
 constexpr size_t kSyntheticQueryCount = 1000;
 // Thread scaling is measured at the lowest ef that reaches this recall.
 constexpr double kScalingRecall = 0.95;
-// Duration of one throughput measurement. It is long enough to average out speed fluctuations on a
-// shared machine.
+// Duration of single_thread_qps throughput measurement. It is long enough to average out speed
+// fluctuations on a shared machine.
 constexpr double kScalingSeconds = 1;
 constexpr int kScalingRounds = 9;
 
@@ -165,7 +165,7 @@ double MeasureQps(int threads, ClockType clock_type, const DataSet& data,
 void MeasureThreadScaling(const Arguments& arguments, const DataSet& data,
                           std::vector<Contender>* contenders) {
   const ClockType clock_type = arguments.cpu_time ? ClockType::kProcess : ClockType::kWall;
-  std::vector<std::vector<double>> one(contenders->size());
+  std::vector<std::vector<double>> single_thread_qps(contenders->size());
   std::vector<std::vector<double>> many(contenders->size());
   std::vector<std::vector<double>> ratio(contenders->size());
   for (Contender& contender : *contenders) {
@@ -177,34 +177,36 @@ void MeasureThreadScaling(const Arguments& arguments, const DataSet& data,
   }
   for (int round = 0; round < kScalingRounds; ++round) {
     for (size_t c = 0; c < contenders->size(); ++c) {
-      one[c].push_back(MeasureQps(1, clock_type, data, (*contenders)[c]));
+      single_thread_qps[c].push_back(MeasureQps(1, clock_type, data, (*contenders)[c]));
       many[c].push_back(MeasureQps(arguments.search_threads, clock_type, data, (*contenders)[c]));
-      ratio[c].push_back(many[c].back() / one[c].back());
+      ratio[c].push_back(many[c].back() / single_thread_qps[c].back());
     }
   }
   for (size_t c = 0; c < contenders->size(); ++c) {
     ThreadScaling& scaling = (*contenders)[c].threads;
-    scaling.single_thread_qps = Median(one[c]);
+    scaling.single_thread_qps = Median(single_thread_qps[c]);
     scaling.multi_thread_qps = Median(many[c]);
     scaling.ratio = Median(ratio[c]);
   }
 }
 
-struct Source {
+struct DataSetSource {
   std::string name;
   std::function<StatusOr<DataSet>()> read;
 };
 
-StatusOr<std::vector<Source>> SourcesOf(const Arguments& arguments) {
+StatusOr<std::vector<DataSetSource>> SourcesOf(const Arguments& arguments) {
   const std::vector<std::string>& bases = arguments.bases;
   if (bases.size() != arguments.queries.size() || arguments.truths.size() > bases.size()) {
-    return InvalidArgument("each --base needs one --queries and at most one --groundtruth");
+    return InvalidArgument(
+        "each --base needs single_thread_qps --queries and at most single_thread_qps "
+        "--groundtruth");
   }
   if (bases.empty() && arguments.kinds.empty()) return InvalidArgument("specify --base or --kind");
   if (bases.empty() && !arguments.metrics.empty()) {
     return InvalidArgument("--metric applies only to --base; each --kind defines its own metric");
   }
-  std::vector<Source> sources;
+  std::vector<DataSetSource> sources;
   for (size_t i = 0; i < bases.size(); ++i) {
     Metric metric = Metric::kL2;
     if (const size_t metric_count = arguments.metrics.size(); metric_count > 0) {
@@ -231,7 +233,7 @@ StatusOr<std::vector<Source>> SourcesOf(const Arguments& arguments) {
   return sources;
 }
 
-StatusOr<IndexReport> Measure(const Arguments& arguments, const Source& source) {
+StatusOr<IndexReport> Measure(const Arguments& arguments, const DataSetSource& source) {
   VECTRON_ASSIGN_OR_RETURN(DataSet data, source.read());
   if (data.metric == Metric::kManhattan && !arguments.skip_hnswlib) {
     return InvalidArgument("hnswlib does not support the manhattan metric; use --skip-hnswlib");
@@ -278,7 +280,7 @@ StatusOr<IndexReport> Measure(const Arguments& arguments, const Source& source) 
 Status WriteJson(const Arguments& arguments, const std::vector<IndexReport>& reports) {
   if (arguments.json.empty()) return OkStatus();
   std::ofstream json(arguments.json);
-  if (!reports.empty()) json << Json(reports);
+  if (!reports.empty()) json << ReportsJson(reports);
   json.close();
   return json.good() ? OkStatus() : InvalidArgument(fmt::format("cannot write {}", arguments.json));
 }
@@ -287,12 +289,12 @@ Status Run(Arguments arguments) {
   VECTRON_ASSIGN_OR_RETURN(arguments.build.quantization,
                            QuantizationFromName(arguments.quantization));
   arguments.build.clock_type = arguments.cpu_time ? ClockType::kProcess : ClockType::kWall;
-  VECTRON_ASSIGN_OR_RETURN(const std::vector<Source> sources, SourcesOf(arguments));
+  VECTRON_ASSIGN_OR_RETURN(const std::vector<DataSetSource> sources, SourcesOf(arguments));
   // Write the file up front to detect a bad path before a run that takes minutes, and again after
-  // each data set in case the next one fails.
+  // each data set in case the next single_thread_qps fails.
   std::vector<IndexReport> reports;
   VECTRON_RETURN_IF_ERROR(WriteJson(arguments, reports));
-  for (const Source& source : sources) {
+  for (const DataSetSource& source : sources) {
     VECTRON_ASSIGN_OR_RETURN(IndexReport report, Measure(arguments, source));
     reports.push_back(std::move(report));
     VECTRON_RETURN_IF_ERROR(WriteJson(arguments, reports));

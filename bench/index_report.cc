@@ -68,14 +68,14 @@ void PrintEqualEfRecalls(const IndexReport& report) {
   }
 }
 
-std::string Number(double value) {
+std::string JsonNumber(double value) {
   return std::isfinite(value) ? fmt::format("{:.6g}", value) : "null";
 }
 
 std::string ThreadsJson(const ThreadScaling& scaling) {
   return fmt::format("{{\"ef\": {}, \"qps_on_one\": {}, \"qps\": {}, \"ratio\": {}}}", scaling.ef,
-                     Number(scaling.single_thread_qps), Number(scaling.multi_thread_qps),
-                     Number(scaling.ratio));
+                     JsonNumber(scaling.single_thread_qps), JsonNumber(scaling.multi_thread_qps),
+                     JsonNumber(scaling.ratio));
 }
 
 std::string RatioJson(const IndexReport& report) {
@@ -85,22 +85,22 @@ std::string RatioJson(const IndexReport& report) {
     const Contender& baseline = report.contenders[1];
     for (const double recall : kRecalls) {
       text += fmt::format("\"qps_at_{:.2f}\": {}, ", recall,
-                          Number(QpsAt(candidate, recall) / QpsAt(baseline, recall)));
+                          JsonNumber(QpsAt(candidate, recall) / QpsAt(baseline, recall)));
     }
     text += fmt::format("\"build\": {}, \"bytes_per_vector\": {}, ",
-                        Number(baseline.build_seconds / candidate.build_seconds),
-                        Number(candidate.bytes_per_vector / baseline.bytes_per_vector));
+                        JsonNumber(baseline.build_seconds / candidate.build_seconds),
+                        JsonNumber(candidate.bytes_per_vector / baseline.bytes_per_vector));
   }
-  return text + fmt::format("\"threads\": {}}}", Number(candidate.threads.ratio));
+  return text + fmt::format("\"threads\": {}}}", JsonNumber(candidate.threads.ratio));
 }
 
 std::string EqualEfRecallsJson(const std::vector<EqualEfRecall>& rows) {
-  std::string text =
-      fmt::format("{{\"least_difference\": {}, \"points\": [", Number(MinRecallDifference(rows)));
+  std::string text = fmt::format("{{\"least_difference\": {}, \"points\": [",
+                                 JsonNumber(MinRecallDifference(rows)));
   for (size_t i = 0; i < rows.size(); ++i) {
     text +=
         fmt::format("{}\n    {{\"ef\": {}, \"vectron\": {}, \"hnswlib\": {}}}", i > 0 ? "," : "",
-                    rows[i].ef, Number(rows[i].candidate), Number(rows[i].baseline));
+                    rows[i].ef, JsonNumber(rows[i].candidate), JsonNumber(rows[i].baseline));
   }
   return text + "]}";
 }
@@ -109,18 +109,18 @@ std::string ContenderJson(const Contender& contender) {
   std::string text = fmt::format(
       "{{\"build_seconds\": {}, \"bytes_per_vector\": {}, \"hot_bytes_per_vector\": {}, "
       "\"threads\": {}, \"points\": [",
-      Number(contender.build_seconds), Number(contender.bytes_per_vector),
-      Number(contender.hot_bytes_per_vector), ThreadsJson(contender.threads));
+      JsonNumber(contender.build_seconds), JsonNumber(contender.bytes_per_vector),
+      JsonNumber(contender.hot_bytes_per_vector), ThreadsJson(contender.threads));
   for (size_t i = 0; i < contender.points.size(); ++i) {
     const SweepPoint& point = contender.points[i];
     text += fmt::format("{}\n    {{\"ef\": {}, \"recall\": {}, \"qps\": {}}}", i > 0 ? "," : "",
-                        point.ef, Number(point.recall), Number(point.qps));
+                        point.ef, JsonNumber(point.recall), JsonNumber(point.qps));
   }
   text += "], \"found\": [";
   for (size_t i = 0; i < contender.recall_samples.size(); ++i) {
     const RecallSample& found = contender.recall_samples[i];
     text += fmt::format("{}\n    {{\"ef\": {}, \"recall\": {}, \"far\": {}}}", i > 0 ? "," : "",
-                        found.ef, Number(found.recall), Number(found.outliers));
+                        found.ef, JsonNumber(found.recall), JsonNumber(found.outliers));
   }
   return text + "]}";
 }
@@ -135,8 +135,8 @@ std::string ReportJson(const IndexReport& report) {
       report.build.m, report.build.ef_construction, report.build.threads, report.search_threads,
       report.rounds, report.build.clock_type == ClockType::kWall ? "wall" : "cpu", report.isa);
   text += fmt::format(",\n  \"bytes_per_vector\": {}, \"hot_bytes_per_vector\": {}",
-                      Number(report.contenders[0].bytes_per_vector),
-                      Number(report.contenders[0].hot_bytes_per_vector));
+                      JsonNumber(report.contenders[0].bytes_per_vector),
+                      JsonNumber(report.contenders[0].hot_bytes_per_vector));
   text += ",\n  \"ratio\": " + RatioJson(report);
   if (report.contenders.size() == 2) {
     text += ",\n  \"recall_at_equal_ef\": " + EqualEfRecallsJson(EqualEfRecalls(report));
@@ -144,8 +144,8 @@ std::string ReportJson(const IndexReport& report) {
   if (report.checkpoint.has_value()) {
     text += fmt::format(
         ",\n  \"checkpoint\": {{\"bytes\": {}, \"write_seconds\": {}, \"load_seconds\": {}}}",
-        report.checkpoint->size_bytes, Number(report.checkpoint->write_seconds),
-        Number(report.checkpoint->load_seconds));
+        report.checkpoint->size_bytes, JsonNumber(report.checkpoint->write_seconds),
+        JsonNumber(report.checkpoint->load_seconds));
   }
   for (const Contender& contender : report.contenders) {
     text += fmt::format(",\n  \"{}\": {}", contender.name, ContenderJson(contender));
@@ -216,7 +216,7 @@ void PrintSummary(const std::vector<IndexReport>& reports) {
   }
 }
 
-std::string Json(const std::vector<IndexReport>& reports) {
+std::string ReportsJson(const std::vector<IndexReport>& reports) {
   if (reports.size() == 1) return ReportJson(reports[0]);
   std::string text = "[";
   for (const IndexReport& report : reports) {

@@ -37,6 +37,6 @@ void PrintTables(const IndexReport& report);
 void PrintSummary(const std::vector<IndexReport>& reports);
 // Formats the reports as JSON: an object for a single report, otherwise an array. README.md
 // describes the fields.
-std::string Json(const std::vector<IndexReport>& reports);
+std::string ReportsJson(const std::vector<IndexReport>& reports);
 
 }  // namespace vectron::bench

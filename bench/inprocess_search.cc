@@ -45,7 +45,7 @@ constexpr size_t kSearchCountMax = 10'000'000;
 constexpr uint64_t kPauseMaxUs = 10'000'000;
 
 // Returns the cost of reading the CPU clock once, in seconds.
-double MeasureClock() {
+double MeasureClockOverhead() {
   constexpr int kClockReads = 10'000;
   const double start = Seconds(ClockType::kThread);
   for (int i = 1; i < kClockReads; ++i) Seconds(ClockType::kThread);
@@ -58,18 +58,18 @@ class SearchRunner {
       : data_(data), contender_(contender) {}
 
   // Runs `count` searches, continuing from the last pass's query, and prints the result.
-  void Pass(uint32_t ef, size_t count, std::chrono::microseconds pause) {
+  void RunPass(uint32_t ef, size_t count, std::chrono::microseconds pause) {
     contender_.set_ef(ef);
     std::vector<uint32_t> labels;
     size_t found = 0;
     double cpu = 0;
     const double start = Seconds(ClockType::kWall);
-    for (size_t i = 0; i < count; ++i, next_ = (next_ + 1) % data_.query_count()) {
+    for (size_t i = 0; i < count; ++i, next_query_ = (next_query_ + 1) % data_.query_count()) {
       if (pause.count() > 0) std::this_thread::sleep_for(pause);
       const double before = Seconds(ClockType::kThread);
-      contender_.search(data_.Query(next_), &labels);
-      cpu += Seconds(ClockType::kThread) - before - clock_seconds_;
-      found += CountFound(labels, data_.truth[next_]);
+      contender_.search(data_.Query(next_query_), &labels);
+      cpu += Seconds(ClockType::kThread) - before - clock_overhead_seconds_;
+      found += CountFound(labels, data_.truth[next_query_]);
     }
     const auto searches = static_cast<double>(count);
     fmt::print(
@@ -83,8 +83,8 @@ class SearchRunner {
  private:
   const DataSet& data_;
   const Contender& contender_;
-  const double clock_seconds_ = MeasureClock();
-  size_t next_ = 0;
+  const double clock_overhead_seconds_ = MeasureClockOverhead();
+  size_t next_query_ = 0;
 };
 
 StatusOr<uint32_t> ParseCount(std::string_view text, std::string_view name) {
@@ -134,7 +134,7 @@ Status Run(char** argv) {
     if (ef < kK || ef > kEfMax || count == 0 || count > kSearchCountMax || pause_us > kPauseMaxUs) {
       return InvalidArgument("invalid input line; expected EF COUNT PAUSE_US");
     }
-    searches.Pass(ef, count, std::chrono::microseconds(pause_us));
+    searches.RunPass(ef, count, std::chrono::microseconds(pause_us));
   }
   return OkStatus();
 }

@@ -53,7 +53,7 @@ class NoopWorker final : public cluster::WorkerApi {
   void Verify(cluster::VerifyRequest, Callback<cluster::ContentHash>) override {}
 };
 
-class Empty final : public net::CallHandler {
+class EmptyCallHandler final : public net::CallHandler {
   void OnStart(net::ServerCall* call) override {
     call_ = call;
     call_->Read(&message_);
@@ -67,7 +67,7 @@ class Empty final : public net::CallHandler {
 class EmptyService final : public net::Service {
  public:
   EmptyService() : Service("bench") {
-    AddMethod("Empty", [] { return std::make_shared<Empty>(); });
+    AddMethod("Empty", [] { return std::make_shared<EmptyCallHandler>(); });
   }
 };
 
@@ -93,14 +93,14 @@ double CpuSeconds(pid_t process) {
 }
 
 // Runs `count` calls, keeping `window` of them in flight.
-class Calls {
+class CallRunner {
  public:
   // Starts one call, which must invoke Done when it completes.
-  using Begin = std::function<void()>;
+  using StartCallFn = std::function<void()>;
 
-  Calls(int window, int count) : window_(window), count_(count) {}
+  CallRunner(int window, int count) : window_(window), count_(count) {}
 
-  void Run(const Begin& begin) {
+  void Run(const StartCallFn& start_call) {
     MutexLock lock(mutex_);
     for (int started = 0; started < count_ || in_flight_ > 0;) {
       if (started == count_ || in_flight_ == window_) {
@@ -110,7 +110,7 @@ class Calls {
       ++started;
       ++in_flight_;
       mutex_.Unlock();
-      begin();
+      start_call();
       mutex_.Lock();
     }
   }
@@ -131,10 +131,10 @@ class Calls {
 struct Contender {
   std::string name;
   // Issues the calls.
-  std::function<void(Calls*)> run;
+  std::function<void(CallRunner*)> run;
 };
 
-void RunGrpcClient(const std::string& address, Calls* calls) {
+void RunGrpcClient(const std::string& address, CallRunner* calls) {
   struct Call {
     grpc::ClientContext context;
     grpc::ByteBuffer response;
@@ -199,9 +199,9 @@ int Run(int argc, char** argv) {
     points.points.push_back({PointId(i), {{"", std::vector<float>(dimension, 0.5f)}}, ""});
   }
   const std::vector<Contender> contenders = {
-      {"empty, gRPC client", [&](Calls* calls) { RunGrpcClient(address, calls); }},
+      {"empty, gRPC client", [&](CallRunner* calls) { RunGrpcClient(address, calls); }},
       {"empty",
-       [&](Calls* calls) {
+       [&](CallRunner* calls) {
          calls->Run([&] {
            channel->Start(std::make_shared<net::UnaryClientCall>(
                net::ClientCall::Options{.method = "/bench/Empty", .deadline = deadline()}, "",
@@ -209,7 +209,7 @@ int Run(int argc, char** argv) {
          });
        }},
       {"search",
-       [&](Calls* calls) {
+       [&](CallRunner* calls) {
          calls->Run([&] {
            worker->Search({{ShardId(17), 1}, {.deadline = deadline()}, queries, {}},
                           [calls](const StatusOr<SearchResponse>& response) {
@@ -218,7 +218,7 @@ int Run(int argc, char** argv) {
                           });
          });
        }},
-      {"write of 100 vectors", [&](Calls* calls) {
+      {"write of 100 vectors", [&](CallRunner* calls) {
          calls->Run([&] {
            worker->Write({{ShardId(17), 1}, {1, 2, 3}, points, deadline()},
                          [calls](const StatusOr<WriteResult>& response) {
@@ -231,11 +231,11 @@ int Run(int argc, char** argv) {
   for (int round = 0; round < rounds; ++round) {
     for (const int window : {1, 8, 32}) {
       for (const Contender& contender : contenders) {
-        Calls warm(window, count / 10);
-        contender.run(&warm);
+        CallRunner warmup(window, count / 10);
+        contender.run(&warmup);
         const double client_begin = CpuSeconds(getpid());
         const double server_begin = CpuSeconds(server);
-        Calls calls(window, count);
+        CallRunner calls(window, count);
         contender.run(&calls);
         fmt::print("{:24}{:>12}{:>16.1f}{:>16.1f}\n", contender.name, window,
                    (CpuSeconds(getpid()) - client_begin) / count * 1e6,

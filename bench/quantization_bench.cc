@@ -19,7 +19,7 @@ namespace {
 
 double CpuSeconds() { return static_cast<double>(std::clock()) / CLOCKS_PER_SEC; }
 
-// Compares the estimates from each of the first queries to all vectors with the exact distances.
+// Compares estimated with exact distances, between each of the first 100 queries and every vector.
 // Distances are squared for l2.
 std::string MeasureEstimator(const index::IndexCore& core, const DataSet& data) {
   const size_t query_count = std::min<size_t>(data.query_count(), 100);

@@ -1,6 +1,6 @@
 # Shortens gcc unity builds with precompiled headers and with less optimization for cold code.
 #
-# Other builds compile every source on its own terms, so that they find missing includes and their
+# Other builds use no precompiled headers, so that they find missing includes and their
 # compile_commands.json works with clang-tidy and editors.
 if(NOT VECTRON_UNITY_BUILD OR NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   function(vectron_precompile)
@@ -9,7 +9,7 @@ if(NOT VECTRON_UNITY_BUILD OR NOT CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
 endif()
 
 # By default gcc collects garbage whenever its heap doubles from 128 MB, which takes a large part of
-# the time for a unity file. This starts at 512 MB, so the first collection happens at 1 GB.
+# the time for a unity file. With this minimum of 512 MB, the first collection happens at 1 GB.
 add_compile_options($<$<COMPILE_LANGUAGE:CXX>:--param=ggc-min-heapsize=524288>)
 
 option(VECTRON_COLD_CODE "Optimize less where speed does not matter" ON)
@@ -88,7 +88,7 @@ function(vectron_precompile target)
   set(header "${CMAKE_BINARY_DIR}/pch/${variant}/pch.h")
   set_source_files_properties(${ARG_SOURCES} PROPERTIES
     COMPILE_OPTIONS "${options};-include;${header}" OBJECT_DEPENDS "${header}.gch")
-  # gcc rejects the header unless spdlog's and fmt's macros are defined as they were for it.
+  # gcc rejects a precompiled header that was built with different spdlog and fmt macros.
   target_link_libraries(${target} PRIVATE spdlog::spdlog)
   add_dependencies(${target} pch_${variant})
   # For tools that replay the compile commands.

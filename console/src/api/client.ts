@@ -1,14 +1,14 @@
-// The only module that talks to the server.
+// The only module that sends requests to the server.
 
 import { parseJson, toJson } from "./json";
 import type { Envelope } from "./types";
 
-const KEY_ITEM = "vectron-api-key";
+const API_KEY_STORAGE_KEY = "vectron-api-key";
 
 /** The API key. It is kept until the browser tab is closed, and is never put into a URL. */
 export const apiKey = {
-  get: () => sessionStorage.getItem(KEY_ITEM) ?? "",
-  set: (key: string) => sessionStorage.setItem(KEY_ITEM, key),
+  get: () => sessionStorage.getItem(API_KEY_STORAGE_KEY) ?? "",
+  set: (key: string) => sessionStorage.setItem(API_KEY_STORAGE_KEY, key),
 };
 
 /** Dispatched on `window` when the server responds with 401. */
@@ -60,7 +60,8 @@ export const collectionPath = (name: string) => `/collections/${encodeURICompone
 
 /** Saves the response to a GET request as a file. */
 export async function download(path: string, filename: string) {
-  // A link streams the file to disk, but cannot carry the key. With a key, the browser buffers it.
+  // A link streams the file to disk, but cannot send the API key header. If there is a key, the
+  // file is therefore fetched into memory first.
   const href = apiKey.get() ? URL.createObjectURL(await (await send("GET", path)).blob()) : path;
   Object.assign(document.createElement("a"), { href, download: filename }).click();
   if (href !== path) setTimeout(() => URL.revokeObjectURL(href), 60_000);

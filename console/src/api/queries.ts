@@ -1,4 +1,4 @@
-// Requests that several pages share. TanStack Query caches and repeats them.
+// Requests that several pages share. TanStack Query caches and refetches them.
 
 import { QueryClient, useQuery } from "@tanstack/react-query";
 
@@ -13,7 +13,7 @@ export const queryClient = new QueryClient({
   },
 });
 
-/** A `refetchInterval` that stops at errors which repeating the request cannot fix. */
+/** A `refetchInterval` that stops polling after a 401 or 403 response. */
 export const pollEvery = (intervalMs: number) => (query: { state: { error: Error | null } }) =>
   hasStatus(query.state.error, 401, 403) ? false : intervalMs;
 

@@ -36,12 +36,12 @@ function Summary({ status }: { status: ClusterStatus }) {
   );
 }
 
-/** A failover is over within a second or two, so this list keeps what the map showed. */
+/** A log of recent cluster changes. The shard map shows a failover for only a second or two. */
 function Events({ status }: { status: ClusterStatus }) {
   const [events, setEvents] = useState<{ time: string; text: string }[]>([]);
   const previous = useRef<ClusterStatus>(null);
   useEffect(() => {
-    // Without placement, the status is one node's view, and its changes are not the cluster's.
+    // While placement is unavailable, the status is only this node's local view, so do not log it.
     if (status.placement_error) return;
     const time = new Date().toLocaleTimeString();
     const changes = describeChanges(previous.current ?? status, status);

@@ -11,7 +11,7 @@ import { formatCount } from "../format";
 import { CreateCollection } from "./CreateCollection";
 import { describeVector, StatusBadge } from "./summary";
 
-// Each visible row polls its collection.
+// Pages are small because each visible row polls its collection.
 const PAGE_SIZE = 15;
 const COLUMNS = ["Name", "Status", "Points", "Vectors", "Shards", "Replicas"];
 

@@ -29,7 +29,7 @@ interface ListProps extends CollectionProps {
 }
 
 function AllPoints({ name, filter, onFindSimilar }: ListProps) {
-  // The first id of each page that leads to the current one, except the first page.
+  // The first point id of each page, from the second page to the current one.
   const [offsets, setOffsets] = useState<PointId[]>([]);
   const query = useQuery({
     queryKey: ["scroll", name, filter, toJson(offsets)],

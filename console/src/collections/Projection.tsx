@@ -13,9 +13,9 @@ import { colorGroups, defaultField, payloadColumns } from "./coloring";
 
 const POINTS_MIN = 5;
 
-type PlacedPoint = Point & { x: number; y: number };
+type ProjectedPoint = Point & { x: number; y: number };
 
-/** Samples points and places them in the plane. Returns none if there are too few. */
+/** Samples points and projects them to 2D. Returns an empty list if there are too few. */
 async function project(name: string, field: VectorField, limit: number, signal: AbortSignal) {
   const sample = { query: { sample: "random" }, limit, with_payload: true };
   const points = await pointsWithVector(name, field.name, sample, signal);
@@ -27,7 +27,7 @@ async function project(name: string, field: VectorField, limit: number, signal: 
     signal.onabort = () => reject(signal.reason);
     worker.postMessage({ vectors: points.map(({ vector }) => vector), distance: field.distance });
   }).finally(() => worker.terminate());
-  return points.map(({ id, payload }, i): PlacedPoint => ({
+  return points.map(({ id, payload }, i): ProjectedPoint => ({
     id,
     payload,
     x: positions[i][0],
@@ -35,7 +35,7 @@ async function project(name: string, field: VectorField, limit: number, signal: 
   }));
 }
 
-function Plot({ points }: { points: PlacedPoint[] }) {
+function Plot({ points }: { points: ProjectedPoint[] }) {
   const columns = useMemo(() => payloadColumns(points), [points]);
   const [field, setField] = useState(() => defaultField(columns) ?? "");
   const groups = useMemo(

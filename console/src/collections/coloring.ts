@@ -46,7 +46,7 @@ function categories(column: Map<number, unknown>) {
   return [...members].sort((a, b) => b[1].length - a[1].length);
 }
 
-/** The field whose colors carry the most information, so neither a unique nor a constant one. */
+/** Picks the field whose colors have the highest entropy. Unique and constant fields score low. */
 export function defaultField(columns: Columns) {
   const scores = [...columns].map(([field, column]) => {
     const counts = categories(column)

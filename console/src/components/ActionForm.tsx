@@ -14,7 +14,7 @@ interface Props {
   children: ReactNode;
 }
 
-/** The body of a dialog that changes something. It shows errors and closes on success. */
+/** The body of a dialog that runs `action`. It shows errors and closes on success. */
 export function ActionForm({ label, danger, action, children }: Props) {
   const submit = useMutation({
     mutationFn: (form: FormData) => action(Object.fromEntries(form) as Record<string, string>),

@@ -5,7 +5,7 @@ import { type FormEvent, useState } from "react";
 import { apiKey, UNAUTHORIZED_EVENT } from "../api/client";
 import { queryClient } from "../api/queries";
 
-/** Opens a dialog for the API key. The dialog also opens when the server asks for a key. */
+/** Opens a dialog for the API key. The dialog also opens when a request fails with 401. */
 export function ApiKeyButton() {
   const [isOpen, setOpen] = useState(false);
   const [wasRejected, setRejected] = useState(false);
@@ -19,7 +19,7 @@ export function ApiKeyButton() {
     apiKey.set(String(new FormData(event.currentTarget).get("key")).trim());
     setRejected(false);
     setOpen(false);
-    // Discard what was read with the previous key.
+    // Discard the responses that were cached with the previous key.
     void queryClient.resetQueries();
   }
 

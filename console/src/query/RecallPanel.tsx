@@ -11,7 +11,7 @@ import { measureRecall, type RecallReport } from "./recall";
 
 const percent = (fraction: number) => `${Number((100 * fraction).toFixed(1))}%`;
 
-function advise({ isScan, measurements }: RecallReport, target: number) {
+function suggestEf({ isScan, measurements }: RecallReport, target: number) {
   if (isScan) return "Every shard scans these points, so results are exact with any hnsw_ef.";
   const enough = measurements.find(({ recall }) => recall >= target);
   return enough
@@ -28,7 +28,7 @@ function Report({ report, target }: { report: RecallReport; target: number }) {
   return (
     <>
       <Alert role="status" p="sm">
-        {advise(report, target)}
+        {suggestEf(report, target)}
       </Alert>
       <Table
         data={{
