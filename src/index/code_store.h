@@ -85,7 +85,7 @@ class CodeStore {
     uint64_t unused_after = 0;  // Epoch at which it was replaced; 0 while in use.
   };
 
-  bool IsDue(uint64_t live_count) const;
+  bool IsTrainingDue(uint64_t live_count) const;
   void Train(uint64_t live_count);
   std::vector<Slot> SampleSlots() const;
   std::unique_ptr<const Quantizer> TrainOn(const std::vector<Slot>& sample) const;
@@ -110,7 +110,7 @@ class CodeStore {
   Mutex train_mutex_;                            // Held by the thread that is training.
   mutable Mutex mutex_;
   std::vector<Generation> generations_ ABSL_GUARDED_BY(mutex_);
-  uint64_t reserved_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of reserved slots.
+  uint64_t reserved_slots_ ABSL_GUARDED_BY(mutex_) = 0;  // Number of reserved slots.
 };
 
 }  // namespace vectron::index

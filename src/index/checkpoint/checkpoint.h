@@ -44,7 +44,7 @@ class CheckpointWriter {
     uint64_t linked = 0;
   };
 
-  void FindLinked();
+  void RecordLinkedNodes();
   Status WriteRanges(File* file);
   Status WriteSlots(uint64_t first, uint64_t count, File* file);
   void CollectVectors(uint64_t first, uint64_t count);
@@ -53,7 +53,7 @@ class CheckpointWriter {
 
   const IndexCore& core_;
   const LiveSlots& live_slots_;
-  std::shared_ptr<const CodeSet> codes_;  // The generation that is saved, if any.
+  std::shared_ptr<const CodeSet> codes_;  // The quantized codes to save, or null.
   Counts counts_;
   std::vector<uint64_t> linked_;  // One bit per slot that was linked when writing started.
   // Buffers for the block being assembled.
@@ -92,15 +92,16 @@ class CheckpointReader {
   Status ReserveSlots(const CheckpointFile& file);
   Status CheckOptions(const CheckpointFile& file) const;
   Status ReadRanges(const CheckpointFile& file);
-  // Calls `read` for every run, using one thread per worker.
+  // Calls `read` for every run of slots (see CheckpointFile::Run), using one thread per worker.
   Status ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers, RunReader read);
   Status ReadVectors(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
-  // Returns false if the vector is invalid.
+  // Restores one vector, stored with one byte per component if `bytes` is set and as floats
+  // otherwise. Returns false if the vector is invalid.
   bool RestoreRow(Slot slot, const std::byte* row, bool bytes, Worker* worker);
   bool RestoreCodeRow(Slot slot, const std::byte* row);
   Status ReadLinks(const CheckpointFile& file, const CheckpointFile::Run& run, Worker* worker);
-  void ReadList(Slot slot, int level, const std::byte* stored, std::vector<Slot>* list);
-  uint64_t CheckDuplicates();
+  void ReadNeighborList(Slot slot, int level, const std::byte* stored, std::vector<Slot>* list);
+  uint64_t UnlinkOrphanedDuplicates();
   uint64_t RestoreSlotStates();
   void ChooseEntryPoint();
 

@@ -164,7 +164,7 @@ Status CheckpointFile::ReadPayload(const Block& block, std::vector<std::byte>* p
   return OkStatus();
 }
 
-void CheckpointFile::WillNeed(const Block& block) const {
+void CheckpointFile::Prefetch(const Block& block) const {
   posix_fadvise(fd_, static_cast<off_t>(block.offset),
                 static_cast<off_t>(sizeof(BlockHeader) + block.header.payload_bytes),
                 POSIX_FADV_WILLNEED);

@@ -51,7 +51,7 @@ class CheckpointFile {
 
   Status ReadPayload(const Block& block, std::vector<std::byte>* payload) const;
   // Starts OS readahead for the block.
-  void WillNeed(const Block& block) const;
+  void Prefetch(const Block& block) const;
 
  private:
   Status CorruptionErrorAt(uint64_t offset, std::string_view what) const;

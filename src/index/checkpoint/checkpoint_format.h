@@ -15,7 +15,7 @@ namespace vectron::index {
 static_assert(std::endian::native == std::endian::little);
 
 inline constexpr char kCheckpointMagic[8] = {'V', 'E', 'C', 'T', 'I', 'D', 'X', '\n'};
-inline constexpr uint32_t kCheckpointVersion = 2;  // Version 1 did not store parents.
+inline constexpr uint32_t kCheckpointVersion = 2;  // Version 1 had no spanning tree parents.
 
 // This header must be the same in all versions, so that an older reader can report the version.
 struct CheckpointHeader {
@@ -41,7 +41,8 @@ enum class BlockType : uint32_t {
   // vectors.
   kFloats = 2,
   kBytes = 3,  // Like kFloats, with one byte per component. Used if all are integers in 0..255.
-  // For each linked slot: its parent, then (except for duplicates) 2m links for layer 0 and m links
+  // For each linked slot: its spanning tree parent, then (except for duplicates) 2m links for layer
+  // 0 and m links
   // per upper layer.
   kLinks = 4,
   kEnd = 5,  // EndPayload
@@ -63,7 +64,7 @@ static_assert(sizeof(BlockHeader) == 48);
 
 struct RangesPrefix {
   uint64_t sample_count;
-  uint32_t integral;  // 0 or 1
+  uint32_t integral;  // 1 if the codes are the components themselves (integers in 0..255), else 0.
   // 1 if a code in a kCodes block may be clipped or, despite `integral`, inexact.
   uint32_t has_lossy_codes;
 };

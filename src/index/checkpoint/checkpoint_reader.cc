@@ -88,10 +88,10 @@ Status CheckpointReader::Read(const std::string& path) {
     total.indexed_vector_count += worker.indexed_vector_count;
   }
   core_.codes.FinishRestore(total.present_count, total.out_of_range_count + has_lossy_codes_);
-  const uint64_t lost_count = CheckDuplicates();
+  const uint64_t unlinked_count = UnlinkOrphanedDuplicates();
   const uint64_t live_count = RestoreSlotStates();
   core_.live_count.store(live_count);
-  core_.indexed_vector_count.store(total.indexed_vector_count - lost_count);
+  core_.indexed_vector_count.store(total.indexed_vector_count - unlinked_count);
   const EndPayload& end = file.end();
   if (live_count != file.header().live_count || end.live_count != live_count ||
       end.indexed_vector_count != total.indexed_vector_count ||
@@ -168,13 +168,13 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   return OkStatus();
 }
 
-// Threads claim runs in file order, so reads are nearly sequential.
+// Threads take runs in file order, so reads are nearly sequential.
 Status CheckpointReader::ForEachRun(const CheckpointFile& file, std::vector<Worker>* workers,
                                     RunReader read) {
   const bool reads_vectors = read == &CheckpointReader::ReadVectors;
   const std::vector<CheckpointFile::Run>& runs = file.runs();
   const auto read_ahead = [&](size_t i) {
-    if (i < runs.size()) file.WillNeed(reads_vectors ? runs[i].vectors : runs[i].links);
+    if (i < runs.size()) file.Prefetch(reads_vectors ? runs[i].vectors : runs[i].links);
   };
   for (size_t i = 0; i < kReadAhead; ++i) read_ahead(i);
   std::atomic<size_t> next{0};
@@ -287,7 +287,7 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
         if (payload.size() - at < degree_max * sizeof(Slot)) {
           return file.CorruptionError(block, "link block is too short");
         }
-        ReadList(slot, level, payload.data() + at, &worker->list);
+        ReadNeighborList(slot, level, payload.data() + at, &worker->list);
         at += degree_max * sizeof(Slot);
       }
       core_.graph.SetLinks(slot, level, worker->list);
@@ -298,16 +298,16 @@ Status CheckpointReader::ReadLinks(const CheckpointFile& file, const CheckpointF
 
 // Drops dangling links, such as those to vectors added after the snapshot. A list that changed
 // while it was being written may have stale entries after its terminator.
-void CheckpointReader::ReadList(Slot slot, int level, const std::byte* stored,
-                                std::vector<Slot>* list) {
-  size_t before = 0;
+void CheckpointReader::ReadNeighborList(Slot slot, int level, const std::byte* stored,
+                                        std::vector<Slot>* list) {
+  size_t stored_count = 0;
   for (uint32_t i = 0; i < core_.graph.degree_max(level); ++i) {
     Slot to = kNoSlot;
     std::memcpy(&to, stored + i * sizeof(Slot), sizeof(to));
     if (to == kNoSlot) break;
     // Skip the link to a duplicate (at most one). Duplicate chains are rebuilt later.
     if (to > kSlotsMax) continue;
-    ++before;
+    ++stored_count;
     if (to >= slot_count_ || to == slot) continue;
     const uint8_t flags = flags_[to].load(std::memory_order_relaxed);
     if ((flags & (kSlotLinked | kSlotDuplicate)) != kSlotLinked) continue;
@@ -315,15 +315,15 @@ void CheckpointReader::ReadList(Slot slot, int level, const std::byte* stored,
     list->push_back(to);
   }
   // The node has no neighbors or lost at least half of them.
-  if (level == 0 && list->size() * 2 <= before) {
+  if (level == 0 && list->size() * 2 <= stored_count) {
     flags_[slot].fetch_or(kSlotWeak, std::memory_order_relaxed);
   }
 }
 
 // Marks a duplicate as unlinked if its parent is missing or was reused for another vector while the
 // file was written. Returns the number of such nodes.
-uint64_t CheckpointReader::CheckDuplicates() {
-  uint64_t lost_count = 0;
+uint64_t CheckpointReader::UnlinkOrphanedDuplicates() {
+  uint64_t unlinked_count = 0;
   for (uint64_t i = 0; i < slot_count_; ++i) {
     const auto slot = static_cast<Slot>(i);
     const uint8_t flags = flags_[slot].load(std::memory_order_relaxed);
@@ -337,9 +337,9 @@ uint64_t CheckpointReader::CheckDuplicates() {
     }
     core_.graph.SetParent(slot, kNoSlot);
     flags_[slot].store(flags & ~(kSlotLinked | kSlotDuplicate), std::memory_order_relaxed);
-    ++lost_count;
+    ++unlinked_count;
   }
-  return lost_count;
+  return unlinked_count;
 }
 
 // Called after the last block. Sets the state of every slot, adds unlinked and weakly linked

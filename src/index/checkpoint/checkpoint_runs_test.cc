@@ -63,7 +63,8 @@ std::string JoinFile(Parts parts) {
   return file;
 }
 
-// This gives 512 slots per run. Each vector has a non-integer component, so all blocks use floats.
+// With this dimension, a run has 512 slots. Each vector has a non-integer component, so all blocks
+// use floats.
 constexpr uint32_t kDimension = 2048;
 constexpr size_t kRunSlots = 512;
 constexpr size_t kRuns = 6;

@@ -174,7 +174,8 @@ TEST(Checkpoint, SnapshotPinsOnlyItsOwnSlots) {
     LinkAll(*index);
     ConsolidateAll(*index);
   }
-  // Allow for the snapshot, the live vectors, and as many again that are deleted or unindexed.
+  // The bound allows kCount slots each for the snapshot and the live vectors, and 2 * kCount for
+  // deleted or unindexed vectors.
   EXPECT_LE(index->Stats().slot_count, 4 * kCount);
   const TempFile file;
   ASSERT_TRUE(index->WriteCheckpoint(*snapshot, file.path(), 0).ok());
@@ -242,7 +243,7 @@ TEST(Checkpoint, IoErrorNamesFile) {
   EXPECT_EQ(ReasonOf(index->WriteCheckpoint(*snapshot, "/dev/full", 0)), Reason::kDiskFull);
 }
 
-TEST(Checkpoint, RejectsMismatchedOptionsByName) {
+TEST(Checkpoint, ErrorNamesMismatchedOption) {
   IndexOptions options = OptionsOf(8);
   const TempFile file;
   Write(*MixedIndex(options, false), file.path());
@@ -269,7 +270,7 @@ class CheckpointCorruption : public ::testing::Test {
     content_ = ReadFile(file_.path());
     // Find the offset of each block.
     for (size_t at = sizeof(CheckpointHeader); at < content_.size();) {
-      blocks_.push_back(at);
+      block_offsets_.push_back(at);
       BlockHeader header;
       std::memcpy(&header, content_.data() + at, sizeof(header));
       at += sizeof(header) + header.payload_bytes;
@@ -286,7 +287,7 @@ class CheckpointCorruption : public ::testing::Test {
                                 const std::function<void(BlockHeader*, char* payload)>& change) {
     std::string content = content_;
     BlockHeader header;
-    char* at = content.data() + blocks_[block];
+    char* at = content.data() + block_offsets_[block];
     std::memcpy(&header, at, sizeof(header));
     char* payload = at + sizeof(header);
     const size_t payload_bytes = header.payload_bytes;
@@ -300,14 +301,14 @@ class CheckpointCorruption : public ::testing::Test {
   const IndexOptions options_;
   TempFile file_;
   std::string content_;
-  std::vector<size_t> blocks_;
+  std::vector<size_t> block_offsets_;
 };
 
 TEST_F(CheckpointCorruption, IntactFileLoads) { EXPECT_EQ(LoadError(content_), Reason::kNone); }
 
 TEST_F(CheckpointCorruption, AnyTruncationIsDetected) {
   std::vector<size_t> lengths = {0, 1, 8, sizeof(CheckpointHeader) - 1, content_.size() - 1};
-  for (const size_t block : blocks_) {
+  for (const size_t block : block_offsets_) {
     for (const size_t offset :
          {size_t{0}, size_t{1}, sizeof(BlockHeader), sizeof(BlockHeader) + 1}) {
       lengths.push_back(block + offset);
@@ -325,7 +326,7 @@ TEST_F(CheckpointCorruption, AnyFlippedBitIsDetected) {
   Random random(1);
   std::vector<size_t> positions;
   for (size_t i = 0; i < sizeof(CheckpointHeader); ++i) positions.push_back(i);
-  for (const size_t block : blocks_) {
+  for (const size_t block : block_offsets_) {
     for (size_t i = 0; i < sizeof(BlockHeader) + 4 && block + i < content_.size(); ++i) {
       positions.push_back(block + i);
     }
@@ -339,9 +340,9 @@ TEST_F(CheckpointCorruption, AnyFlippedBitIsDetected) {
 }
 
 TEST_F(CheckpointCorruption, MissingOrRepeatedBlockIsDetected) {
-  for (size_t i = 0; i < blocks_.size(); ++i) {
-    const size_t begin = blocks_[i];
-    const size_t end = i + 1 < blocks_.size() ? blocks_[i + 1] : content_.size();
+  for (size_t i = 0; i < block_offsets_.size(); ++i) {
+    const size_t begin = block_offsets_[i];
+    const size_t end = i + 1 < block_offsets_.size() ? block_offsets_[i + 1] : content_.size();
     EXPECT_EQ(LoadError(content_.substr(0, begin) + content_.substr(end)), Reason::kCorruption)
         << i;
     EXPECT_EQ(LoadError(content_.substr(0, end) + content_.substr(begin)), Reason::kCorruption)
@@ -368,7 +369,7 @@ TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
   constexpr size_t kRanges = 0;
   constexpr size_t kVectors = 1;
   constexpr size_t kLinks = 2;
-  for (size_t block = 0; block < blocks_.size(); ++block) {
+  for (size_t block = 0; block < block_offsets_.size(); ++block) {
     expect_rejected(block, [](BlockHeader* header, char*) { header->type = BlockType{77}; });
     expect_rejected(block,
                     [](BlockHeader* header, char*) { header->payload_bytes = ~uint64_t{0}; });

@@ -54,7 +54,7 @@ class CheckpointWriter::File {
 
 Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_second_max) {
   const IndexOptions& options = core_.options;
-  FindLinked();
+  RecordLinkedNodes();
   File file(path, *options.clock, bytes_per_second_max);
   VECTRON_RETURN_IF_ERROR(file.Open());
   CheckpointHeader header{};
@@ -82,9 +82,9 @@ Status CheckpointWriter::Write(const std::string& path, uint64_t bytes_per_secon
   return file.Sync();
 }
 
-// Only nodes linked before the first list is written count as linked. The incoming links of later
-// nodes might belong in lists that were already written.
-void CheckpointWriter::FindLinked() {
+// Records which nodes are linked before any neighbor list is written. Nodes linked later are saved
+// as unlinked, because their incoming links might belong in lists that were already written.
+void CheckpointWriter::RecordLinkedNodes() {
   linked_.assign((live_slots_.slot_count + 63) / 64, 0);
   for (uint64_t slot = 0; slot < live_slots_.slot_count; ++slot) {
     const uint64_t linked = (core_.graph.State(static_cast<Slot>(slot)) & Graph::kLinked) != 0;

@@ -27,7 +27,7 @@ Status RateLimitedFile::Write(std::initializer_list<std::span<const std::byte>> 
         return Error("write");
       }
       part = part.subspan(static_cast<size_t>(written));
-      bytes_ += static_cast<uint64_t>(written);
+      bytes_written_ += static_cast<uint64_t>(written);
     }
   }
   return OkStatus();
@@ -35,7 +35,8 @@ Status RateLimitedFile::Write(std::initializer_list<std::span<const std::byte>> 
 
 void RateLimitedFile::Throttle() {
   if (bytes_per_second_max_ == 0) return;
-  const double seconds = static_cast<double>(bytes_) / static_cast<double>(bytes_per_second_max_);
+  const double seconds =
+      static_cast<double>(bytes_written_) / static_cast<double>(bytes_per_second_max_);
   const TimePoint due =
       start_ + std::chrono::duration_cast<Duration>(std::chrono::duration<double>(seconds));
   const Duration ahead = due - clock_.Now();

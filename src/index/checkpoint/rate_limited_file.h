@@ -40,7 +40,7 @@ class RateLimitedFile {
   const Clock& clock_;
   const uint64_t bytes_per_second_max_;
   const TimePoint start_;
-  uint64_t bytes_ = 0;
+  uint64_t bytes_written_ = 0;
   int fd_ = -1;
   Mutex mutex_;
   CondVar pause_;  // Used only to sleep; never notified.

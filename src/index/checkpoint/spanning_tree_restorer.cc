@@ -11,7 +11,7 @@ void SpanningTreeRestorer::Run() {
   constexpr uint64_t kPrefetchDistance = 16;  // In nodes.
   union_find_.resize(slot_count_);
   std::iota(union_find_.begin(), union_find_.end(), Slot{0});
-  children_.resize(slot_count_);
+  child_counts_.resize(slot_count_);
   std::vector<Slot> roots;
   for (uint64_t i = 0; i < slot_count_; ++i) {
     if (IsLinked(i + kPrefetchDistance)) {
@@ -21,9 +21,9 @@ void SpanningTreeRestorer::Run() {
     if (!IsLinked(i)) continue;
     const auto slot = static_cast<Slot>(i);
     const Slot parent = graph_.Parent(slot);
-    if (IsLinked(parent) && children_[parent] < graph_.children_max() && HasLink(parent, slot) &&
-        HasLink(slot, parent) && FindSet(parent) != FindSet(slot)) {
-      ++children_[parent];
+    if (IsLinked(parent) && child_counts_[parent] < graph_.children_max() &&
+        HasLink(parent, slot) && HasLink(slot, parent) && FindSet(parent) != FindSet(slot)) {
+      ++child_counts_[parent];
       union_find_[FindSet(slot)] = FindSet(parent);
     } else {
       graph_.SetParent(slot, kNoSlot);
@@ -86,10 +86,11 @@ void SpanningTreeRestorer::AttachSubtree(Slot slot) {
 }
 
 bool SpanningTreeRestorer::TryAttach(Slot slot, Slot parent) {
-  if (FindSet(slot) == FindSet(parent) || children_[parent] >= graph_.children_max()) return false;
+  if (FindSet(slot) == FindSet(parent) || child_counts_[parent] >= graph_.children_max())
+    return false;
   if (!MakeLink(parent, slot) || !MakeLink(slot, parent)) return false;
   graph_.SetParent(slot, parent);
-  ++children_[parent];
+  ++child_counts_[parent];
   union_find_[FindSet(slot)] = FindSet(parent);
   return true;
 }

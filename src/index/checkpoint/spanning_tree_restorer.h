@@ -31,13 +31,14 @@ class SpanningTreeRestorer {
   Slot FindSet(Slot slot);
   void AttachSubtree(Slot slot);
   bool TryAttach(Slot slot, Slot parent);
-  // Returns false if the list of `from` is full and contains only tree edges.
+  // Adds a layer 0 link unless it exists. Returns false if the neighbor list of `from` is full and
+  // contains only tree edges.
   bool MakeLink(Slot from, Slot to);
 
   Graph& graph_;
   const uint64_t slot_count_;
   std::vector<Slot> union_find_;  // Parent pointers for FindSet.
-  std::vector<uint16_t> children_;
+  std::vector<uint16_t> child_counts_;
 };
 
 }  // namespace vectron::index
