@@ -69,7 +69,7 @@ TEST_F(OpenApiTest, AllReferencesResolve) {
 TEST_F(OpenApiTest, ParsersAcceptAllDocumentedFields) {
   const Limits limits;
   const auto parse_error = [&](std::string_view schema, const std::string& body) -> std::string {
-    const auto text = [](const auto& result) { return std::string(result.status().parse_error()); };
+    const auto text = [](const auto& result) { return std::string(result.status().message()); };
     if (schema == "CreateCollection") return text(ParseCreateCollection("c", body));
     constexpr std::pair<std::string_view, WriteParser> kWrites[] = {
         {"PointsList", ReadUpsert},           {"PointsBatch", ReadUpsert},

@@ -179,7 +179,7 @@ TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
     return Error("PUT", "/collections/c",
                  fmt::format(R"({{"vectors":{}{}}})", vectors, extra_fields));
   };
-  const std::string good = R"({"size":2,"distance":"Dot"})";
+  const std::string valid_vectors = R"({"size":2,"distance":"Dot"})";
   EXPECT_THAT(create(R"({"size":2,"distance":"dot"})"),
               HasSubstr("expected Cosine, Dot, Euclid or Manhattan"));
   EXPECT_THAT(create(R"({"size":0,"distance":"Dot"})"),
@@ -195,20 +195,22 @@ TEST_F(RestApiTest, RejectsInvalidAndUnsupportedSettings) {
             "400 vectors.datatype: the supported datatypes are float32, float16 and uint8");
   EXPECT_THAT(create(R"({"size":2,"distance":"Dot","multivector_config":{}})"),
               HasSubstr("the 'comparator' is missing"));
-  EXPECT_THAT(create(good, R"(,"sparse_vectors":{"s":{"modifier":"tf"}})"),
+  EXPECT_THAT(create(valid_vectors, R"(,"sparse_vectors":{"s":{"modifier":"tf"}})"),
               HasSubstr("sparse_vectors.s.modifier: expected idf or none"));
-  EXPECT_THAT(create(good, R"(,"sharding_method":"custom")"), HasSubstr("sharding_method:"));
-  EXPECT_THAT(create(good, R"(,"quantization_config":{"product":{}})"),
+  EXPECT_THAT(create(valid_vectors, R"(,"sharding_method":"custom")"),
+              HasSubstr("sharding_method:"));
+  EXPECT_THAT(create(valid_vectors, R"(,"quantization_config":{"product":{}})"),
               HasSubstr("'compression' is missing"));
-  EXPECT_THAT(create(good, R"(,"write_consistency_factor":2)"),
+  EXPECT_THAT(create(valid_vectors, R"(,"write_consistency_factor":2)"),
               HasSubstr("write_consistency_factor 2 is not supported"));
-  EXPECT_THAT(create(good, R"(,"replication_factor":9)"),
+  EXPECT_THAT(create(valid_vectors, R"(,"replication_factor":9)"),
               HasSubstr("value 9 invalid, must be from 1 to 7"));
-  EXPECT_THAT(create(good, R"(,"hnsw_config":{"payload_m":"many"})"),
+  EXPECT_THAT(create(valid_vectors, R"(,"hnsw_config":{"payload_m":"many"})"),
               HasSubstr("payload_m: expected a non-negative integer"));
-  EXPECT_THAT(create(good, R"(,"init_from":{"collection":"x"})"), HasSubstr("init_from"));
-  EXPECT_THAT(create(good, R"(,"strict_mode_config":{"max_collection_payload_size_bytes":1})"),
-              HasSubstr("max_collection_payload_size_bytes is not supported"));
+  EXPECT_THAT(create(valid_vectors, R"(,"init_from":{"collection":"x"})"), HasSubstr("init_from"));
+  EXPECT_THAT(
+      create(valid_vectors, R"(,"strict_mode_config":{"max_collection_payload_size_bytes":1})"),
+      HasSubstr("max_collection_payload_size_bytes is not supported"));
 }
 
 TEST_F(RestApiTest, PointsRoundTrip) {

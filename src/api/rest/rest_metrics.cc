@@ -16,8 +16,8 @@ RouteMetrics::RouteMetrics(MetricsRegistry* registry, std::string route)
                .Add({{"route", route_}}, LatencyBuckets())) {}
 
 void RouteMetrics::Count(int code) {
-  if (code < kFirstCode || code >= kFirstCode + kCodes) code = 500;
-  auto& cached = by_code_[static_cast<size_t>(code - kFirstCode)];
+  if (code < kFirstCode || code >= kFirstCode + kCodeCount) code = 500;
+  auto& cached = counters_by_code_[static_cast<size_t>(code - kFirstCode)];
   prometheus::Counter* counter = cached.load(std::memory_order_acquire);
   if (counter == nullptr) {
     // A race is harmless because adding the same labels twice returns the same counter.

@@ -24,12 +24,12 @@ class RouteMetrics {
  private:
   // Status codes outside 200 to 599 are counted as 500.
   static constexpr int kFirstCode = 200;
-  static constexpr int kCodes = 400;
+  static constexpr int kCodeCount = 400;
 
   const std::string route_;
   prometheus::Family<prometheus::Counter>* const counters_;
   prometheus::Histogram* const latency_;
-  std::array<std::atomic<prometheus::Counter*>, kCodes> by_code_{};
+  std::array<std::atomic<prometheus::Counter*>, kCodeCount> counters_by_code_{};
 };
 
 }  // namespace vectron::api::rest

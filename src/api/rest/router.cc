@@ -30,7 +30,8 @@ Status CheckContentType(const HttpRequest& request) {
                                request.content_type));
 }
 
-// The server counts only the bytes that it received, so the result is charged to `memory`.
+// Decompresses the request body in place, if it is compressed. The HTTP server accounts only for
+// the compressed bytes, so the decompressed size is added to `memory`.
 Status DecompressBody(HttpExchange* exchange, MemoryCharge* memory) {
   const HttpRequest& request = exchange->request();
   if (request.decompressed_bytes_max == 0) return OkStatus();
@@ -101,21 +102,21 @@ void Router::AddPublic(std::string_view pattern, RouteHandler handler) {
 bool Router::IsPublic(std::string_view method, std::string_view target) const {
   if (method != "GET" && method != "HEAD") return method == "OPTIONS";
   const auto parsed = ParseTarget(target);
-  std::vector<std::string> allowed;
-  const Entry* entry = parsed.ok() ? Find("GET", parsed->segments, &allowed) : nullptr;
+  std::vector<std::string> allowed_methods;
+  const Entry* entry = parsed.ok() ? Find("GET", parsed->segments, &allowed_methods) : nullptr;
   return entry != nullptr && entry->is_public;
 }
 
 bool Router::StreamsBody(std::string_view method, std::string_view target) const {
-  // Fast path, so that most requests are matched against the routes only once.
+  // Fast path: skip route matching unless the target contains the last segment of a streamed route.
   const auto is_in_target = [&](const std::string& text) {
     return target.find(text) != std::string_view::npos;
   };
   if (std::none_of(streamed_suffixes_.begin(), streamed_suffixes_.end(), is_in_target))
     return false;
   const auto parsed = ParseTarget(target);
-  std::vector<std::string> allowed;
-  const Entry* entry = parsed.ok() ? Find(method, parsed->segments, &allowed) : nullptr;
+  std::vector<std::string> allowed_methods;
+  const Entry* entry = parsed.ok() ? Find(method, parsed->segments, &allowed_methods) : nullptr;
   return entry != nullptr && entry->body == RouteBody::kStreamed;
 }
 
@@ -128,14 +129,15 @@ void Router::AddUnsupported(std::string_view method, std::string_view pattern) {
 }
 
 const Router::Entry* Router::Find(std::string_view method, const std::vector<std::string>& segments,
-                                  std::vector<std::string>* allowed) const {
+                                  std::vector<std::string>* allowed_methods) const {
   const Entry* best = nullptr;
   int best_literals = -1;
   for (const auto& entry : entries_) {
     const int literals = entry->Match(segments);
     if (literals < 0) continue;
-    if (std::find(allowed->begin(), allowed->end(), entry->method) == allowed->end()) {
-      allowed->push_back(entry->method);
+    if (std::find(allowed_methods->begin(), allowed_methods->end(), entry->method) ==
+        allowed_methods->end()) {
+      allowed_methods->push_back(entry->method);
     }
     if (entry->method == method && literals > best_literals) {
       best = entry.get();
@@ -156,18 +158,19 @@ void Router::Route(const HttpExchangePtr& exchange) {
   if (!target.ok()) return Reject(exchange, MakeErrorResponse(target.status(), 0));
 
   const std::string method = request.method == "HEAD" ? "GET" : request.method;
-  std::vector<std::string> allowed;
-  const Entry* entry = Find(method, target->segments, &allowed);
-  if (allowed.empty()) {
+  std::vector<std::string> allowed_methods;
+  const Entry* entry = Find(method, target->segments, &allowed_methods);
+  if (allowed_methods.empty()) {
     const Status status = MakeError(
         Reason::kUnknownRoute, fmt::format("there is no route {} {}", request.method,
                                            request.target.substr(0, request.target.find('?'))));
     return Reject(exchange, MakeErrorResponse(status, 0));
   }
   if (entry == nullptr) {
-    if (std::count(allowed.begin(), allowed.end(), "GET") > 0) allowed.push_back("HEAD");
-    allowed.push_back("OPTIONS");
-    const std::string list = fmt::format("{}", fmt::join(allowed, ", "));
+    if (std::count(allowed_methods.begin(), allowed_methods.end(), "GET") > 0)
+      allowed_methods.push_back("HEAD");
+    allowed_methods.push_back("OPTIONS");
+    const std::string list = fmt::format("{}", fmt::join(allowed_methods, ", "));
     HttpResponse response;
     if (method == "OPTIONS") {
       response.status = 204;

@@ -33,17 +33,20 @@ class Router {
   // Adds a Qdrant route that is not supported. Requests get an error that names the route.
   void AddUnsupported(std::string_view method, std::string_view pattern);
 
-  // Whether the request needs no credential. OPTIONS never does, because browsers send none.
+  // Whether the request is allowed_methods without a credential. Always true for OPTIONS, because
+  // browsers send no credentials in a CORS preflight.
   bool IsPublic(std::string_view method, std::string_view target) const;
 
-  // Whether the request is for a kStreamed route, with its last path segment not percent-encoded.
+  // Whether the request is for a kStreamed route. Returns false if the route's last path segment is
+  // percent-encoded in `target`.
   bool StreamsBody(std::string_view method, std::string_view target) const;
 
   // Dispatches a request. Handles 404, 405 and OPTIONS itself, and serves HEAD with the GET
   // handler.
   void Route(const HttpExchangePtr& exchange);
 
-  // Waits for the handlers on codec threads. Call it after the HTTP server has stopped.
+  // Waits for the handlers that are running on `codec_` threads. Call it after the HTTP server has
+  // stopped.
   void Stop() { codec_->Stop(); }
 
   // Counts a response that the server sent without routing the request.
@@ -55,10 +58,10 @@ class Router {
  private:
   struct Entry;
 
-  // Returns the most specific matching route, or null. `allowed` receives the methods of all routes
-  // that match the path.
+  // Returns the most specific matching route, or null. `allowed_methods` receives the methods of
+  // all routes that match the path.
   const Entry* Find(std::string_view method, const std::vector<std::string>& segments,
-                    std::vector<std::string>* allowed) const;
+                    std::vector<std::string>* allowed_methods) const;
   void Dispatch(const Entry* entry, const CallPtr& call);
   void Reject(const HttpExchangePtr& exchange, HttpResponse response);
 

@@ -18,7 +18,7 @@ class SettingsRoutesTest : public RestFixture {
                      R"("sparse_vectors":{"words":{"modifier":"idf"}}})"),
               "true");
   }
-  void Change(const std::string& body) {
+  void PatchSettings(const std::string& body) {
     EXPECT_EQ(Result("PATCH", "/collections/c", body), "true");
   }
   std::string PatchError(const std::string& body) { return Error("PATCH", "/collections/c", body); }
@@ -27,39 +27,41 @@ class SettingsRoutesTest : public RestFixture {
 
 TEST_F(SettingsRoutesTest, PatchChangesOnlyTheGivenSettings) {
   EXPECT_THAT(Info(), HasSubstr(R"("words":{"modifier":"idf"})"));
-  Change(R"({"sparse_vectors":{"words":{"index":{"on_disk":true}}}})");
+  PatchSettings(R"({"sparse_vectors":{"words":{"index":{"on_disk":true}}}})");
   EXPECT_THAT(Info(), HasSubstr(R"("words":{"modifier":"idf","index":{"on_disk":true}})"));
-  Change(R"({"sparse_vectors":{"words":{"modifier":"none"}},"optimizers_config":{"x":1}})");
+  PatchSettings(R"({"sparse_vectors":{"words":{"modifier":"none"}},"optimizers_config":{"x":1}})");
   EXPECT_THAT(Info(), HasSubstr(R"("words":{"index":{"on_disk":true}})"));
-  Change(R"({"params":{"replication_factor":3,"on_disk_payload":false}})");
+  PatchSettings(R"({"params":{"replication_factor":3,"on_disk_payload":false}})");
   EXPECT_THAT(Info(), HasSubstr(R"("replication_factor":3)"));
-  Change(R"({"vectors":{"a":{"hnsw_config":{"m":16}}},"hnsw_config":{"ef_construct":200}})");
+  PatchSettings(R"({"vectors":{"a":{"hnsw_config":{"m":16}}},"hnsw_config":{"ef_construct":200}})");
 }
 
 TEST_F(SettingsRoutesTest, TuningHintsAreMergedAndShown) {
-  Change(R"({"hnsw_config":{"m":0,"payload_m":8},"quantization_config":{"binary":{}}})");
-  Change(R"({"optimizers_config":{"indexing_threshold":7},"vectors":{"a":{"memory":"cold"}}})");
+  PatchSettings(R"({"hnsw_config":{"m":0,"payload_m":8},"quantization_config":{"binary":{}}})");
+  PatchSettings(
+      R"({"optimizers_config":{"indexing_threshold":7},"vectors":{"a":{"memory":"cold"}}})");
   EXPECT_THAT(Info(), HasSubstr(R"("hnsw_config":{"m":0,)"));
   EXPECT_THAT(Info(), HasSubstr(R"("quantization_config":{"binary":{}})"));
   EXPECT_THAT(Info(), HasSubstr(R"("indexing_threshold":7,)"));
   EXPECT_THAT(Info(), HasSubstr(R"("a":{"size":2,"distance":"Dot","memory":"cold"})"));
-  Change(R"({"hnsw_config":{"m":16},"quantization_config":{"product":{"compression":"x8"}}})");
+  PatchSettings(
+      R"({"hnsw_config":{"m":16},"quantization_config":{"product":{"compression":"x8"}}})");
   EXPECT_THAT(Info(), HasSubstr(R"("hnsw_config":{"m":16,)"));
   EXPECT_THAT(Info(), HasSubstr(R"("payload_m":8)"));
   EXPECT_THAT(Info(), HasSubstr(R"("quantization_config":{"product":{"compression":"x8"}})"));
 }
 
 TEST_F(SettingsRoutesTest, ReplacedQuantizationIsNotReported) {
-  Change(R"({"vectors":{"a":{"quantization_config":{"turbo":{"bits":"bits2"}}}}})");
+  PatchSettings(R"({"vectors":{"a":{"quantization_config":{"turbo":{"bits":"bits2"}}}}})");
   EXPECT_THAT(Info(), HasSubstr(R"({"turbo":{"bits":"bits2"}})"));
-  Change(R"({"quantization_config":{"binary":{}}})");
+  PatchSettings(R"({"quantization_config":{"binary":{}}})");
   EXPECT_THAT(Info(), ::testing::Not(HasSubstr("turbo")));
 }
 
 TEST_F(SettingsRoutesTest, OnDiskIsReportedOnlyIfSet) {
   EXPECT_THAT(Info(), HasSubstr(R"("a":{"size":2,"distance":"Dot"})"));
   for (const char* value : {"false", "true", "false"}) {
-    Change(std::string(R"({"vectors":{"a":{"on_disk":)") + value + "}}}");
+    PatchSettings(std::string(R"({"vectors":{"a":{"on_disk":)") + value + "}}}");
     EXPECT_THAT(Info(), HasSubstr(std::string(R"("a":{"size":2,"distance":"Dot","on_disk":)") +
                                   value + "}"));
   }
@@ -108,23 +110,23 @@ TEST_F(SettingsRoutesTest, CollectionsHaveAliases) {
 
 TEST_F(SettingsRoutesTest, MetadataIsMergedKeyByKey) {
   EXPECT_THAT(Info(), Not(HasSubstr("metadata")));
-  Change(R"({"metadata":{"a":1,"b":{"c":null}}})");
-  Change(R"({"metadata":{"a":"x","d":2}})");
+  PatchSettings(R"({"metadata":{"a":1,"b":{"c":null}}})");
+  PatchSettings(R"({"metadata":{"a":"x","d":2}})");
   EXPECT_THAT(Info(), HasSubstr(R"("metadata":{"a":"x","b":{"c":null},"d":2})"));
-  Change(R"({"metadata":{"a":null,"b":null,"d":null}})");
+  PatchSettings(R"({"metadata":{"a":null,"b":null,"d":null}})");
   EXPECT_THAT(Info(), Not(HasSubstr("metadata")));
 }
 
 TEST_F(SettingsRoutesTest, StrictModeLimitsPersistUntilOverwritten) {
-  Change(R"({"strict_mode_config":{"enabled":true,"max_query_limit":4}})");
-  Change(R"({"strict_mode_config":{"max_query_limit":null,"search_allow_exact":false}})");
+  PatchSettings(R"({"strict_mode_config":{"enabled":true,"max_query_limit":4}})");
+  PatchSettings(R"({"strict_mode_config":{"max_query_limit":null,"search_allow_exact":false}})");
   EXPECT_THAT(Info(), HasSubstr(R"("strict_mode_config":{"enabled":true,"max_query_limit":4,)"
                                 R"("search_allow_exact":false})"));
 }
 
 TEST_F(SettingsRoutesTest, PatchChangesIndexSettings) {
-  Change(R"({"hnsw_config":{"m":8,"ef_construct":50},)"
-         R"("vectors":{"a":{"hnsw_config":{"m":32},"on_disk":true}}})");
+  PatchSettings(R"({"hnsw_config":{"m":8,"ef_construct":50},)"
+                R"("vectors":{"a":{"hnsw_config":{"m":32},"on_disk":true}}})");
   EXPECT_THAT(Info(), HasSubstr(R"("hnsw_config":{"m":32,"ef_construct":50,)"));
   EXPECT_THAT(Info(), HasSubstr(R"("on_disk":true)"));
 }

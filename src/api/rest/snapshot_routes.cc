@@ -25,8 +25,8 @@ namespace {
 
 constexpr char kUploadLabel[] = "upload";
 
-// Runs `task` on `pool` with the collection in the path. An alias is resolved. An unknown name is
-// passed on as it is, because snapshots outlive their collection.
+// Runs `task` on `pool` with the collection name from the URL path, after resolving an alias. An
+// unknown name is passed unchanged, because snapshots outlive their collection.
 void RunForCollection(const RestContext& context, const CallPtr& call, ThreadPool* pool,
                       std::function<Status(const std::string& collection)> task) {
   const auto next = [call, pool, task = std::move(task)](StatusOr<cluster::CollectionInfo> info) {
@@ -51,7 +51,7 @@ void SendAccepted(const RestContext& context, const CallPtr& call) {
   call->Send(std::move(response));
 }
 
-// Runs a job whose result is `true`.
+// Starts a job. If `wait` is set, responds with `true` when it finishes, and otherwise with 202.
 void RunSnapshotJob(const RestContext& context, const CallPtr& call, bool wait,
                     const JobStarter& start) {
   RunBackupJob(call, wait, start, [&context, call, wait](const backup::JobInfo&) {
@@ -65,7 +65,7 @@ backup::ArchiveFileOpener SnapshotFileOpener(const RestContext& context) {
   };
 }
 
-// Reads the whole snapshot if it has no recorded checksum.
+// Returns the archive's SHA-256. Reads the whole snapshot if the manifest has no checksum.
 StatusOr<std::string> SnapshotChecksum(const RestContext& context, const CallPtr& call,
                                        const backup::Manifest& manifest) {
   if (!manifest.archive_sha256.empty()) return manifest.archive_sha256;
@@ -205,7 +205,8 @@ void DownloadSnapshot(const RestContext& context, const CallPtr& call, const Bac
 }
 
 void UploadSnapshot(const RestContext& context, const CallPtr& call, const BackupParams& params) {
-  // Any web site can make a browser post a form, but this content type needs a CORS preflight.
+  // Prevent cross-site request forgery: any site can make a browser post a form, but
+  // application/octet-stream requires a CORS preflight.
   const HttpRequest& request = call->request();
   if (!request.origin.empty() && request.content_type != "application/octet-stream") {
     return call->SendError(
@@ -216,7 +217,7 @@ void UploadSnapshot(const RestContext& context, const CallPtr& call, const Backu
     const backup::BackupRef ref = backup::NewSnapshotRef(*context.clock, kUploadLabel);
     VECTRON_RETURN_IF_ERROR(ImportSnapshot(context, call, ref, params.checksum));
     RestoreSnapshot(context, call, ref, params.wait);
-    // Jobs run in order, so this one follows the restore.
+    // Jobs run in order, so the temporary backup is deleted only after the restore.
     if (const auto job = context.backups->Delete(ref, nullptr); !job.ok()) {
       VECTRON_LOG_WARN("cannot delete the temporary backup {}: {}", ref.name,
                        job.status().ToString());
@@ -225,8 +226,9 @@ void UploadSnapshot(const RestContext& context, const CallPtr& call, const Backu
   });
 }
 
-// The location is never opened, so it cannot reach another host or file. Its last segment is used
-// as the name of a snapshot in the default target, so a download URL also works.
+// The request's `location` is never opened, so a client cannot use it to access another host or a
+// local file. Its last segment is used as the name of a snapshot in the default target, so a
+// download URL also works.
 void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
                          const BackupParams& params) {
   VECTRON_ASSIGN_OR_SEND(call, const RecoverSnapshotRequest recover,
@@ -256,9 +258,9 @@ void RecoverFromSnapshot(const RestContext& context, const CallPtr& call,
 
 void AddSnapshotRoutes(const RestContext& context, Router* router) {
   const auto add = [&](const char* method, const std::string& suffix, RouteBody body,
-                       std::initializer_list<std::string> allowed, BackupHandler handler) {
+                       std::initializer_list<std::string> allowed_params, BackupHandler handler) {
     AddBackupRoute(context, router, method, "/collections/{collection_name}/snapshots" + suffix,
-                   body, allowed, handler);
+                   body, allowed_params, handler);
   };
   add("GET", "", RouteBody::kNone, {}, ListSnapshots);
   add("POST", "", RouteBody::kJson, {"wait"}, CreateSnapshot);

@@ -21,7 +21,7 @@
 namespace vectron::api::rest {
 namespace {
 
-bool Passes(const Filter& filter, const Point& point, const IdSets* id_sets = nullptr) {
+bool MatchesFilter(const Filter& filter, const Point& point, const IdSets* id_sets = nullptr) {
   FilterInput filter_input{&point.id, point.payload, {}, id_sets};
   for (const NamedVector& vector : point.vectors) filter_input.vector_names.push_back(vector.name);
   return Matches(filter, filter_input).value_or(false);
@@ -42,8 +42,8 @@ float Score(Metric metric, const std::vector<float>& a, const std::vector<float>
 
 }  // namespace
 
-struct FakeGateway::NamedSets final : IdSets {
-  explicit NamedSets(const Collection& spec) : collection(spec) {}
+struct FakeGateway::CollectionIdSets final : IdSets {
+  explicit CollectionIdSets(const Collection& spec) : collection(spec) {}
   StatusOr<bool> Has(const std::string& set, const PointId& id) const override {
     const auto found = collection.id_sets.find(set);
     if (found == collection.id_sets.end()) return IdSetNotFound(set);
@@ -190,16 +190,16 @@ StatusOr<uint64_t> FakeGateway::Apply(Collection* collection, const WriteOp& op)
     return OkStatus();
   };
   const auto identity = [](const std::string& payload) -> StatusOr<std::string> { return payload; };
-  const auto passes = [&](const PointId& id, const FilterRef& condition) {
+  const auto meets_condition = [&](const PointId& id, const FilterRef& condition) {
     const auto it = points.find(id);
-    return it == points.end() || Passes(*CompileFilter(condition), it->second);
+    return it == points.end() || MatchesFilter(*CompileFilter(condition), it->second);
   };
   if (const auto* upsert = std::get_if<UpsertPoints>(&op)) {
     uint64_t count = 0;
     for (const Point& point : upsert->points) {
       const bool exists = points.contains(point.id);
       if (upsert->mode == (exists ? UpdateMode::kInsertOnly : UpdateMode::kUpdateOnly)) continue;
-      if (!passes(point.id, upsert->condition)) continue;
+      if (!meets_condition(point.id, upsert->condition)) continue;
       points[point.id] = point;
       collection->versions[point.id] = write_count_;
       ++count;
@@ -212,7 +212,7 @@ StatusOr<uint64_t> FakeGateway::Apply(Collection* collection, const WriteOp& op)
   if (const auto* update = std::get_if<UpdateVectors>(&op)) {
     for (const Point& point : update->points) {
       VECTRON_RETURN_IF_ERROR(change_payloads({point.id}, identity));
-      if (!passes(point.id, update->condition)) continue;
+      if (!meets_condition(point.id, update->condition)) continue;
       for (const NamedVector& vector : point.vectors) {
         remove_vector(point.id, vector.name);
         points[point.id].vectors.push_back(vector);
@@ -252,14 +252,16 @@ StatusOr<uint64_t> FakeGateway::Apply(Collection* collection, const WriteOp& op)
         }));
     return keys->ids.size();
   }
-  if (const auto* change = std::get_if<ChangeIdSet>(&op)) return ChangeSet(collection, *change);
+  if (const auto* change = std::get_if<ChangeIdSet>(&op))
+    return ApplyIdSetChange(collection, *change);
   const auto& clear = std::get<ClearPayload>(op);
   VECTRON_RETURN_IF_ERROR(change_payloads(
       clear.ids, [](const std::string&) -> StatusOr<std::string> { return std::string(); }));
   return clear.ids.size();
 }
 
-StatusOr<uint64_t> FakeGateway::ChangeSet(Collection* collection, const ChangeIdSet& change) {
+StatusOr<uint64_t> FakeGateway::ApplyIdSetChange(Collection* collection,
+                                                 const ChangeIdSet& change) {
   using Kind = ChangeIdSet::Kind;
   auto& sets = collection->id_sets;
   if (change.kind == Kind::kDelete) return sets.erase(change.name);
@@ -320,7 +322,7 @@ StatusOr<std::vector<ScoredRecord>> FakeGateway::SearchOne(const Collection& col
   VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, CompileFilter(query.filter));
   std::vector<ScoredRecord> hits;
   for (const auto& [id, point] : collection.points) {
-    if (!Passes(parsed_filter, point)) continue;
+    if (!MatchesFilter(parsed_filter, point)) continue;
     for (const NamedVector& vector : point.vectors) {
       if (vector.name != query.vector_name) continue;
       const float score = Score(config->metric, query.vector, vector.values);
@@ -386,7 +388,7 @@ void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select selec
       for (const PointId& id : set->second) report.records.push_back({.id = id});
       return report;
     }
-    const NamedSets sets(*found);
+    const CollectionIdSets sets(*found);
     auto it =
         query.from.has_value() ? found->points.lower_bound(*query.from) : found->points.begin();
     for (; it != found->points.end(); ++it) {
@@ -394,7 +396,7 @@ void FakeGateway::Scroll(std::string collection, ScrollQuery query, Select selec
         report.next = it->first;
         break;
       }
-      if (Passes(parsed_filter, it->second, &sets)) {
+      if (MatchesFilter(parsed_filter, it->second, &sets)) {
         report.records.push_back(MakeRecord(*found, it->second, select));
       }
     }
@@ -409,8 +411,8 @@ void FakeGateway::Count(std::string collection, FilterRef filter, gateway::Reque
     VECTRON_ASSIGN_OR_RETURN(const Collection* found, Find(collection));
     VECTRON_ASSIGN_OR_RETURN(const Filter parsed_filter, CompileFilter(filter));
     const auto count = std::count_if(found->points.begin(), found->points.end(),
-                                     [&, sets = NamedSets(*found)](const auto& entry) {
-                                       return Passes(parsed_filter, entry.second, &sets);
+                                     [&, sets = CollectionIdSets(*found)](const auto& entry) {
+                                       return MatchesFilter(parsed_filter, entry.second, &sets);
                                      });
     return gateway::CountReport{static_cast<uint64_t>(count), Token()};
   });

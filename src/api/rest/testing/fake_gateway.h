@@ -92,7 +92,7 @@ class FakeGateway final : public gateway::Gateway {
     std::map<PointId, uint64_t> versions;
     std::map<std::string, std::set<PointId>> id_sets;
   };
-  struct NamedSets;
+  struct CollectionIdSets;
 
   // Runs `make_result` under the lock and passes its StatusOr<T> to `done` on the pool's thread.
   template <typename T, typename MakeResult>
@@ -103,7 +103,7 @@ class FakeGateway final : public gateway::Gateway {
   StatusOr<std::vector<ScoredRecord>> SearchOne(const Collection& collection,
                                                 const SearchQuery& query, const Select& select)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  static StatusOr<uint64_t> ChangeSet(Collection* collection, const ChangeIdSet& change);
+  static StatusOr<uint64_t> ApplyIdSetChange(Collection* collection, const ChangeIdSet& change);
   static Record MakeRecord(const Collection& collection, const Point& point, const Select& select);
   SessionToken Token() const ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
