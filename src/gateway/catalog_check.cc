@@ -12,7 +12,8 @@ namespace {
 
 // Long enough to outlast a placement leader election.
 constexpr std::chrono::seconds kMapTimeout{8};
-// The timeout for confirming with placement or the shards when the other can still be tried.
+// A snapshot can be confirmed by placement or by the shards. This is how long to wait for one of
+// these sources before falling back to the other.
 constexpr std::chrono::seconds kFallbackAfter{2};
 constexpr std::chrono::milliseconds kCachePollPeriod{50};
 
@@ -31,7 +32,8 @@ void ConfirmWithPlacement(Core* core, std::shared_ptr<CatalogSnapshot> catalog, 
                  });
 }
 
-// Reports whether any shard admits an empty read of `name` as resolved by `cached`.
+// Sends an empty read to the shards of `name`, as resolved by `cached`, and reports whether the
+// read passed the metadata fence of any shard.
 void ProbeShards(Core* core, const std::string& name, CachedMap cached,
                  const RequestOptions& options, absl::AnyInvocable<void(bool)> done) {
   // Pinned, so that the probe does not fall back to placement itself.
@@ -52,9 +54,10 @@ void ProbeShards(Core* core, const std::string& name, CachedMap cached,
 }
 
 // Returns a map in which a collection with a pending change is as it was just before its fence was
-// raised. A shard that admits this map has not committed the fence, so the change cannot have been
-// committed either.
-CachedMap BeforeFence(const cluster::CollectionInfo& fenced_collection, const std::string& name) {
+// raised. A shard that accepts a request based on this map has not committed the fence, so the
+// change cannot have been committed either.
+CachedMap MapBeforeFence(const cluster::CollectionInfo& fenced_collection,
+                         const std::string& name) {
   const Fence& fence = fenced_collection.shards.front().fence;
   auto map = std::make_shared<cluster::ClusterMap>();
   map->version = (fenced_collection.config.name == name ? fence.by_name : fence.by_alias) - 1;
@@ -65,9 +68,9 @@ CachedMap BeforeFence(const cluster::CollectionInfo& fenced_collection, const st
 
 // Waits for the current map from placement, or responds with null as soon as the cached map
 // supersedes `cached_map`.
-class MapWait : public std::enable_shared_from_this<MapWait> {
+class MapWaiter : public std::enable_shared_from_this<MapWaiter> {
  public:
-  MapWait(Core* core, CachedMap cached_map, Callback<cluster::ClusterMapPtr> done)
+  MapWaiter(Core* core, CachedMap cached_map, Callback<cluster::ClusterMapPtr> done)
       : core_(core), cached_map_(std::move(cached_map)), done_(std::move(done)) {}
 
   void Start(Deadline deadline) {
@@ -119,14 +122,14 @@ void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& op
       if (*map == nullptr) return RenewSnapshot(core, name, options, deadline, std::move(done));
       done(options.catalog->Replace(*std::move(map)));
     };
-    std::make_shared<MapWait>(core, cached, std::move(on_map))->Start(deadline);
+    std::make_shared<MapWaiter>(core, cached, std::move(on_map))->Start(deadline);
   };
   const CollectionView view = FindCollectionInMap(cached.map, name);
   if (!cached.is_placement_down || !view ||
       PendingChangeScope(*view.info, name) == FenceScope::kNone) {
     return on_probed(false);
   }
-  ProbeShards(core, name, BeforeFence(*view.info, name), options, std::move(on_probed));
+  ProbeShards(core, name, MapBeforeFence(*view.info, name), options, std::move(on_probed));
 }
 
 Deadline MapDeadline(const Core& core, Deadline deadline) {

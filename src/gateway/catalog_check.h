@@ -8,8 +8,8 @@
 #include "gateway/core.h"
 #include "gateway/retry.h"
 
-// Confirms a request's CatalogSnapshot when the request's own shard calls did not. All functions
-// require `options` to have a deadline and a snapshot.
+// Confirms that a request's CatalogSnapshot is current, for requests whose own shard calls did not
+// confirm it. All functions require `options` to have a deadline and a snapshot.
 
 namespace vectron::gateway {
 
@@ -17,7 +17,8 @@ namespace vectron::gateway {
 // respond.
 void ReadCurrentMap(Core* core, Deadline deadline, Callback<cluster::ClusterMapPtr> done);
 
-// Confirms `name` if one of its shards admits an empty read, and reports whether it was confirmed.
+// Confirms `name` if an empty read passes the fence of one of its shards, and reports whether it
+// was confirmed.
 void ConfirmWithShards(Core* core, const std::string& name, const RequestOptions& options,
                        absl::AnyInvocable<void(bool)> done);
 
@@ -28,7 +29,8 @@ void ConfirmName(Core* core, const std::string& name, const RequestOptions& opti
                  Callback<bool> done);
 
 // Runs a multi-stage read on one snapshot, and again if that snapshot turns out to be outdated.
-// Errors are confirmed too: a query that the old strict mode rejects may be legal now.
+// The snapshot is checked even if the read failed: a query that the old strict mode rejects may be
+// legal now.
 template <typename T>
 class SnapshotRead : public std::enable_shared_from_this<SnapshotRead<T>> {
  public:

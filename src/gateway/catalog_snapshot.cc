@@ -5,9 +5,10 @@
 namespace vectron::gateway {
 namespace {
 
-// A map with a pending change passes the first fence both before and after the change commits, so
-// the shards cannot confirm it. Only a settings change has a second fence, which rejects that map
-// before the change is acknowledged.
+// A map that shows a pending change passes the shards' fence both before and after the change
+// commits, so the shards cannot confirm that it is current. The exception is a settings change,
+// which raises the fence a second time before it is acknowledged, so that the shards reject that
+// map.
 bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
   return pending_scope == FenceScope::kNone ||
          (pending_scope == FenceScope::kSettings && cached.is_placement_down);
@@ -16,7 +17,7 @@ bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
 }  // namespace
 
 FenceScope PendingChangeScope(const cluster::CollectionInfo& collection, const std::string& name) {
-  const FenceScope routing =
+  const FenceScope rerouting_scope =
       collection.config.name == name ? FenceScope::kAll : FenceScope::kAliases;
   if (ScopeIncludes(collection.pending_change_scope, routing)) return FenceScope::kAll;
   return ScopeIncludes(collection.pending_change_scope, FenceScope::kSettings)

@@ -27,7 +27,7 @@ class CatalogSnapshot {
   // When the snapshot becomes pinned, after which a stage may not replace an outdated map.
   enum class Pin {
     kNever,          // A single operation, which can restart itself.
-    kOnceConfirmed,  // A sequence of writes. Only the first can restart.
+    kOnceConfirmed,  // A sequence of writes. Only the first write can restart.
     kAlways,         // A multi-stage read. Its owner restarts all stages.
   };
 
@@ -37,13 +37,13 @@ class CatalogSnapshot {
     bool is_confirmed = false;
     // True if the name is confirmed or the shards' fences can confirm it, so requests may be sent.
     bool is_usable = false;
-    // Usable only because placement is down. Newer settings may be committed but not yet
-    // acknowledged, so points may be read and written, but the settings must not be returned to the
-    // client.
+    // True if the map is usable only because placement is down. Newer settings may be committed but
+    // not yet acknowledged, so points may be read and written, but the settings must not be
+    // returned to the client.
     bool is_provisional = false;
   };
 
-  // Without a map, the first call to Resolve uses the routing table's.
+  // If `cached` has no map, the first call to Resolve takes the map from the routing table.
   explicit CatalogSnapshot(Pin pin, CachedMap cached = {})
       : pin_(pin), cached_(std::move(cached)) {}
 

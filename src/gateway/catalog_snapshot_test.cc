@@ -33,16 +33,16 @@ class StaleGatewayTest : public GatewayFixture {
                [&](auto done) { gateway_->FindCollection(kName, {}, std::move(done)); })
         .status();
   }
-  StatusOr<SearchReport> NearPoint(uint64_t id) {
+  StatusOr<SearchReport> QueryNearPoint(uint64_t id) {
     QueryTree tree;
     tree.query = NearestQuery{PointId(id)};
     return Await<SearchReport>(
         [&](auto done) { gateway_->Query(kName, {tree}, {}, {}, std::move(done)); });
   }
 
-  ShardId Blue(size_t number) { return cluster_.Info("blue").shards[number].id; }
+  ShardId BlueShard(size_t number) { return cluster_.Info("blue").shards[number].id; }
   void FenceBlue() {
-    for (const size_t number : {0, 1}) cluster_.FenceShard(Blue(number));
+    for (const size_t number : {0, 1}) cluster_.FenceShard(BlueShard(number));
   }
   // Publishes the map that begins a change of "blue".
   void BeginChange(FenceScope scope) {
@@ -68,7 +68,7 @@ class StaleGatewayTest : public GatewayFixture {
     FenceBlue();
     cluster_.EditMap([&](auto& map) { map.collections.at("blue").attributes.strict_mode = json; });
   }
-  size_t PointsIn(const std::string& name) {
+  size_t PointCountIn(const std::string& name) {
     const cluster::CollectionInfo info = cluster_.Info(name);
     return cluster_.IdsOn(info.shards[0].id).size() + cluster_.IdsOn(info.shards[1].id).size();
   }
@@ -77,16 +77,16 @@ class StaleGatewayTest : public GatewayFixture {
 TEST_F(StaleGatewayTest, FencedWriteGoesToNewCollection) {
   FenceAndMoveAlias();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
-  EXPECT_EQ(PointsIn("blue"), 0u);
-  EXPECT_EQ(PointsIn("green"), 20u);
+  EXPECT_EQ(PointCountIn("blue"), 0u);
+  EXPECT_EQ(PointCountIn("green"), 20u);
 }
 
 TEST_F(StaleGatewayTest, WriteAdmittedByOneShardStaysInItsCollection) {
-  cluster_.FenceShard(Blue(0));
+  cluster_.FenceShard(BlueShard(0));
   MoveAlias();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
-  EXPECT_EQ(PointsIn("blue"), 20u);
-  EXPECT_EQ(PointsIn("green"), 0u);
+  EXPECT_EQ(PointCountIn("blue"), 20u);
+  EXPECT_EQ(PointCountIn("green"), 0u);
 }
 
 TEST_F(StaleGatewayTest, MapWithPendingChangeIsNotTrusted) {
@@ -96,7 +96,7 @@ TEST_F(StaleGatewayTest, MapWithPendingChangeIsNotTrusted) {
   EXPECT_EQ(Write(PointsOnLine(0, 5))->status, OkStatus());
   MoveAlias();
   EXPECT_EQ(Count(), 0u);
-  EXPECT_EQ(PointsIn("blue"), 5u);
+  EXPECT_EQ(PointCountIn("blue"), 5u);
 }
 
 TEST_F(StaleGatewayTest, BatchStaysInOneCollection) {
@@ -110,20 +110,20 @@ TEST_F(StaleGatewayTest, BatchStaysInOneCollection) {
               });
   });
   EXPECT_EQ(report->status, OkStatus());
-  EXPECT_EQ(PointsIn("blue"), 20u);
+  EXPECT_EQ(PointCountIn("blue"), 20u);
 }
 
 TEST_F(StaleGatewayTest, MultiStageQueryStaysInOneCollection) {
   ASSERT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
-  cluster_.AfterRead(Blue(0), [&] { FenceAndMoveAlias(); });
-  const uint64_t id = cluster_.IdsOn(Blue(0)).front().number();
-  EXPECT_EQ(NearPoint(id)->results[0].size(), 10u);
-  EXPECT_EQ(ReasonOf(NearPoint(id).status()), Reason::kPointNotFound);
+  cluster_.AfterRead(BlueShard(0), [&] { FenceAndMoveAlias(); });
+  const uint64_t id = cluster_.IdsOn(BlueShard(0)).front().number();
+  EXPECT_EQ(QueryNearPoint(id)->results[0].size(), 10u);
+  EXPECT_EQ(ReasonOf(QueryNearPoint(id).status()), Reason::kPointNotFound);
 }
 
 TEST_F(StaleGatewayTest, EnablingAndDisablingStrictModeApplyImmediately) {
   ASSERT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
-  const std::function<Status()> reads[] = {[&] { return NearPoint(1).status(); },
+  const std::function<Status()> reads[] = {[&] { return QueryNearPoint(1).status(); },
                                            [&] { return Scroll({.limit = 10}).status(); }};
   for (const auto& read : reads) {
     SetStrictMode(R"({"enabled":true,"max_query_limit":2})");
@@ -136,23 +136,23 @@ TEST_F(StaleGatewayTest, EnablingAndDisablingStrictModeApplyImmediately) {
 TEST_F(StaleGatewayTest, ServesOnlyShardConfirmedRequestsWithoutPlacement) {
   cluster_.FailGetMap(MakeError(Reason::kUnavailable, "down"));
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
-  EXPECT_EQ(NearPoint(1).status(), OkStatus());
+  EXPECT_EQ(QueryNearPoint(1).status(), OkStatus());
   EXPECT_EQ(Find(), OkStatus());
   EXPECT_EQ(ReasonOf(Write(UpsertPoints{{MakePoint(1, {1})}}).status()), Reason::kInvalidArgument);
   FenceAndMoveAlias();
   for (const Status& status :
-       {Write(PointsOnLine(20, 5)).status(), NearPoint(1).status(), Find(), List()}) {
+       {Write(PointsOnLine(20, 5)).status(), QueryNearPoint(1).status(), Find(), List()}) {
     EXPECT_EQ(ReasonOf(status), Reason::kUnavailable) << status;
   }
-  EXPECT_EQ(PointsIn("blue"), 20u);
+  EXPECT_EQ(PointCountIn("blue"), 20u);
 }
 
-TEST_F(StaleGatewayTest, PointsStayAvailableWhenPlacementStopsDuringAChangeOfSettings) {
+TEST_F(StaleGatewayTest, PointsStayAvailableWhenPlacementStopsDuringSettingsChange) {
   FenceBlue();
   BeginChange(FenceScope::kSettings);
   cluster_.StopPlacement();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
-  EXPECT_EQ(NearPoint(1).status(), OkStatus());
+  EXPECT_EQ(QueryNearPoint(1).status(), OkStatus());
   EXPECT_EQ(Count(), 20u);
   EXPECT_EQ(ReasonOf(Find()), Reason::kUnavailable);  // The settings may be outdated.
 }
@@ -164,26 +164,26 @@ TEST_F(StaleGatewayTest, SecondFenceRejectsOldSettings) {
   ASSERT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
   FenceBlue();
   EXPECT_EQ(ReasonOf(Write(PointsOnLine(20, 5)).status()), Reason::kUnavailable);
-  EXPECT_EQ(PointsIn("blue"), 20u);
+  EXPECT_EQ(PointCountIn("blue"), 20u);
 }
 
 TEST_F(StaleGatewayTest, PendingAliasChangeBlocksRequestsOnlyOnceEveryShardIsFenced) {
-  cluster_.FenceShard(Blue(0));
+  cluster_.FenceShard(BlueShard(0));
   BeginChange(FenceScope::kAliases);
   cluster_.StopPlacement();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
-  EXPECT_EQ(NearPoint(1).status(), OkStatus());
+  EXPECT_EQ(QueryNearPoint(1).status(), OkStatus());
   EXPECT_EQ(Find(), OkStatus());
-  cluster_.FenceShard(Blue(1));
+  cluster_.FenceShard(BlueShard(1));
   EXPECT_EQ(ReasonOf(Write(PointsOnLine(20, 5)).status()), Reason::kUnavailable);
-  EXPECT_EQ(PointsIn("blue"), 20u);
+  EXPECT_EQ(PointCountIn("blue"), 20u);
 }
 
 TEST_F(StaleGatewayTest, GetsAliasChangeFromPeersWhilePlacementIsDown) {
   FenceAndMoveAlias();
   cluster_.StopPlacement();
   EXPECT_EQ(Write(PointsOnLine(0, 20))->status, OkStatus());
-  EXPECT_EQ(PointsIn("green"), 20u);
+  EXPECT_EQ(PointCountIn("green"), 20u);
 }
 
 }  // namespace

@@ -13,9 +13,9 @@
 namespace vectron::gateway {
 namespace {
 
-Status CheckNode(NodeId node, std::string_view what = "node") {
+Status CheckNode(NodeId node, std::string_view role = "node") {
   if (node != NodeId()) return OkStatus();
-  return InvalidArgument(fmt::format("the {} is missing: node ids start at 1", what));
+  return InvalidArgument(fmt::format("the {} is missing: node ids start at 1", role));
 }
 
 Status CheckShard(ShardId shard) {

@@ -11,7 +11,8 @@
 namespace vectron::gateway {
 namespace {
 
-// Counts the points that have `field` and each later indexed field.
+// For each indexed field from `field` to the end of the schema, counts the points that have a value
+// in it.
 void CountIndexedFields(Gateway* gateway, Deadline deadline,
                         const std::shared_ptr<CollectionDetails>& details,
                         PayloadSchema::const_iterator field, Callback<CollectionDetails> done) {
@@ -30,8 +31,8 @@ void CountIndexedFields(Gateway* gateway, Deadline deadline,
                  {.deadline = deadline, .catalog = report.catalog},
                  [gateway, deadline, details, field,
                   done = std::move(done)](const StatusOr<CountReport>& counted) mutable {
-                   // The collection is reported even if some shards are failing. Every further
-                   // count would wait for them again.
+                   // Report the collection even if some shards are failing, but skip the remaining
+                   // counts, which would each wait for those shards.
                    if (!counted.ok()) return done(std::move(*details));
                    details->indexed_counts[field->first] = counted->count;
                    CountIndexedFields(gateway, deadline, details, std::next(field),
@@ -42,14 +43,14 @@ void CountIndexedFields(Gateway* gateway, Deadline deadline,
 StatusOr<std::vector<AliasEntry>> AliasEntriesOf(const std::vector<cluster::CollectionInfo>& infos,
                                                  const std::string& collection) {
   std::vector<AliasEntry> entries;
-  bool is_known = collection.empty();
+  bool collection_exists = collection.empty();
   for (const cluster::CollectionInfo& info : infos) {
-    is_known |= std::count(info.aliases.begin(), info.aliases.end(), collection) > 0;
+    collection_exists |= std::count(info.aliases.begin(), info.aliases.end(), collection) > 0;
     if (!collection.empty() && info.config.name != collection) continue;
-    is_known = true;
+    collection_exists = true;
     for (const std::string& alias : info.aliases) entries.push_back({alias, info.config.name});
   }
-  if (!is_known) return CollectionNotFound(collection);
+  if (!collection_exists) return CollectionNotFound(collection);
   return entries;
 }
 
@@ -74,9 +75,9 @@ void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, Index
     return gateway->ChangeCluster(std::move(change), deadline, std::move(done));
   }
   // A count that filters on the field waits until the index is built.
-  auto count = [gateway, deadline, collection = change.collection,
-                filter = FilterOverIndexes({{change.field, *change.index}}),
-                done = std::move(done)](StatusOr<uint64_t> version) mutable {
+  auto wait_until_built = [gateway, deadline, collection = change.collection,
+                           filter = FilterOverIndexes({{change.field, *change.index}}),
+                           done = std::move(done)](StatusOr<uint64_t> version) mutable {
     if (!version.ok()) return done(version.status());
     gateway->Count(collection, filter,
                    {.deadline = deadline, .origin = RequestOptions::Origin::kQuery},
@@ -86,7 +87,7 @@ void CreatePayloadIndex(Gateway* gateway, cluster::SetPayloadIndex change, Index
                                             "the index was created but is not fully built yet", 0));
                    });
   };
-  gateway->ChangeCluster(std::move(change), deadline, std::move(count));
+  gateway->ChangeCluster(std::move(change), deadline, std::move(wait_until_built));
 }
 
 void ListAliases(Gateway* gateway, std::string collection, Deadline deadline,

@@ -15,8 +15,9 @@ namespace vectron::gateway {
 
 struct CollectionDetails {
   CollectionReport report;
-  // The number of points with a value in each indexed field. Fields that were not counted are
-  // missing: while the indexes are being built, if a shard fails, or if there are very many.
+  // The number of points with a value in each indexed field. Some or all fields are omitted while
+  // the indexes are being built, if a shard fails, or if the collection has very many indexed
+  // fields.
   std::map<std::string, uint64_t, std::less<>> indexed_counts;
 };
 void DescribeCollection(Gateway* gateway, std::string name, Deadline deadline,
@@ -31,8 +32,9 @@ struct AliasEntry {
   std::string alias;
   std::string collection;
 };
-// Lists the aliases of `collection`, or of all collections if it is empty. An alias is not
-// resolved, and so has no aliases. Fails with COLLECTION_NOT_FOUND for any other unknown name.
+// Lists the aliases of `collection`, or of all collections if it is empty. If `collection` is
+// itself an alias, the list is empty. Fails with COLLECTION_NOT_FOUND if it is neither a collection
+// nor an alias.
 void ListAliases(Gateway* gateway, std::string collection, Deadline deadline,
                  Callback<std::vector<AliasEntry>> done);
 

@@ -40,7 +40,8 @@ Status ChargeDecoded(size_t bytes) {
 }
 
 StatusOr<FilterRef> DecodeFilterJson(std::string_view json, FilterSyntax syntax) {
-  // Each listed value and each further step of a path follows one of these characters.
+  // Estimate the number of list values and path components by counting the characters that precede
+  // them.
   constexpr size_t kItemBytes = 64;
   const size_t item_count = std::count_if(json.begin(), json.end(),
                                           [](char c) { return c == ',' || c == '.' || c == '['; });

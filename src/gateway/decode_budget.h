@@ -10,14 +10,15 @@
 
 namespace vectron::gateway {
 
-// Returns the budget for decoding one request: `options` with the request's deadline and
-// cancellation flag. The deadline is ignored if `options` has no clock. `cancelled` may be null,
-// and must stay valid while the request is decoded.
+// Returns the MemoryCharge that accounts for the memory of one decoded request. Its budget is
+// `options` plus the request's deadline and cancellation flag. The deadline is ignored if `options`
+// has no clock. `cancelled` may be null, and must stay valid while the request is decoded.
 std::shared_ptr<MemoryCharge> MakeDecodeCharge(Budget::Options options, Deadline deadline,
                                                const std::atomic<bool>* cancelled);
 
-// Sets where the decoders on this thread charge the memory of the request that they build. The
-// request size alone does not bound it: two bytes can become an object of a few hundred. Bytes that
+// While a scope exists, the decoders on this thread charge the memory that they allocate to its
+// MemoryCharge, that is, count it against the request's memory limit. The encoded size alone does
+// not bound that memory: two bytes of input can become an object of a few hundred bytes. Bytes that
 // are merely copied, such as vector components and payloads, are not charged.
 //
 // Only decoders see this scope, so it may stay open while the handler calls the gateway. The front
@@ -41,8 +42,8 @@ class DecodeScope {
   size_t uncharged_bytes_ = 0;
 };
 
-// Charges this thread's DecodeScope, if it has one, and periodically checks whether the request was
-// cancelled or timed out. Errors: those of MemoryCharge::Add and Budget::Check.
+// Charges `bytes` to this thread's DecodeScope, if it has one, and periodically checks whether the
+// request was cancelled or timed out. Errors: those of MemoryCharge::Add and Budget::Check.
 Status ChargeDecoded(size_t bytes);
 
 // Runs a decoder whose loops call ChargeWork, so that it stops if the request is cancelled or times

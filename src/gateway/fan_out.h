@@ -45,30 +45,33 @@ struct Part {
   uint32_t corruption_count = 0;  // Consecutive attempts that failed with corruption.
   RetryWindow retry_window;
   Status cause;  // The last DISK_FULL error or, without one, the last UNAVAILABLE error.
-  size_t first_replica = 0;
+  size_t first_replica = 0;      // Index into `shard->replicas` for the first attempt.
   NodeId target;                 // The node of the current attempt.
-  TimePoint sent;                // When the current attempt began, if it is timed.
+  TimePoint sent;                // When the current attempt began. See IsTimed.
   std::optional<NodeId> leader;  // The leader hint from the last error.
   FanOut<Op>* owner = nullptr;
 
   cluster::ShardRoute Route() const { return {shard->id, shard->epoch.version, stamp}; }
 };
 
-// The node that served each replicated shard.
+// The node that served a read, for each shard with several replicas.
 using ReadSources = absl::flat_hash_map<ShardId, NodeId>;
 
 // Base class of the operations that FanOut executes.
 struct OperationBase {
   std::string collection;
   RequestOptions options;  // Always has a deadline.
-  // The read only confirms the metadata, so one shard that admits it suffices, as for a write.
+  // True for a read that is sent only to confirm the metadata. As for a write, it is enough that
+  // one shard accepts it.
   bool is_probe = false;
-  // For a fetch phase: where the first phase ran. Those replicas are tried first, because they have
-  // already applied everything that phase read and need no second read index.
+  // For the fetch phase of a search: the replicas that served the first phase. Those replicas are
+  // tried first, because they have already applied everything that phase read and need no second
+  // read index.
   ReadSources sources = {};
 
-  // Memory estimates: to split the request, per shard, and additionally per remote shard.
-  // Operations for which these can be large redefine them.
+  // Estimates of the memory needed to split the request, to copy it for each shard, and
+  // additionally to send it to each remote shard. Operations that can be large redefine these
+  // methods.
   size_t BytesToSplit() const { return 0; }
   size_t BytesPerShard() const { return 0; }
   size_t BytesPerRemoteShard() const { return 0; }
@@ -101,7 +104,7 @@ using ShardPointers = std::vector<const cluster::ShardInfo*>;
 //   void Send(cluster::WorkerApi&, const Part<Op>&, Deadline, Callback<Response>);
 //   void RestoreInput(std::vector<Input>);     // Optional. Undoes TakeInput before a restart.
 //   void Finish(Core&, const std::vector<Part<Op>*>&);  // All parts have an outcome.
-//   void Fail(Core&, Status);                  // Replaces Finish if nothing was applied.
+//   void Fail(Core&, Status);                  // Instead of Finish if nothing was applied.
 template <typename Op>
 class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
  public:
@@ -175,9 +178,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
       // Reserve time to return the results of the shards that did respond.
       part_deadline_ = now + (part_deadline_ - now) / 10 * 9;
     }
-    Status charge_status = ChargeCopies(collection->shards);
+    Status charge_status = ChargeRequestCopies(collection->shards);
     if (!charge_status.ok()) return op_.Fail(core_, std::move(charge_status));
-    // Even cheap reads of many shards would occupy the caller's thread for too long.
+    // Even cheap reads would block the caller's thread for too long if many shards ran them inline.
     constexpr size_t kInlineShardsMax = 8;
     if (collection->shards.size() > kInlineShardsMax) op_.options.must_offload = true;
     op_.Begin(core_, collection);
@@ -191,11 +194,11 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     for (const cluster::ShardInfo& shard : collection->shards) shards.push_back(&shard);
     MakeParts(collection, op_.TakeInput(), shards, &parts_);
     VECTRON_CHECK(!parts_.empty());
-    pending_.store(parts_.size(), std::memory_order_relaxed);
+    pending_parts_.store(parts_.size(), std::memory_order_relaxed);
     SendAll(&parts_);
   }
 
-  Status ChargeCopies(const std::vector<cluster::ShardInfo>& shards) {
+  Status ChargeRequestCopies(const std::vector<cluster::ShardInfo>& shards) {
     VECTRON_RETURN_IF_ERROR(memory_.Add(op_.BytesToSplit()));
     if (shards.size() == 1) return OkStatus();
     const size_t remote_count = std::count_if(shards.begin(), shards.end(), [&](const auto& shard) {
@@ -392,7 +395,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     }
     MakeParts(collection, std::move(part->input), shards, &part->children);
     for (PartType& child : part->children) child.maybe_applied = part->maybe_applied;
-    pending_.fetch_add(part->children.size() - 1, std::memory_order_acq_rel);
+    pending_parts_.fetch_add(part->children.size() - 1, std::memory_order_acq_rel);
     SendAll(&part->children);
   }
 
@@ -406,8 +409,8 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
 
   // Finishes the part with its last error.
   void FailPart(PartType* part) {
-    // POINT_NOT_FOUND comes from the shard's state machine, for either the uncertain attempt or its
-    // retry, so the outcome is now known.
+    // POINT_NOT_FOUND comes from the shard's state machine, as the result of either the attempt
+    // that got no response or its retry, so the outcome is now known.
     const bool is_outcome_known = ReasonOf(part->outcome.status()) == Reason::kPointNotFound;
     if (part->maybe_applied && !is_outcome_known) return StopRetrying(part);
     part->outcome = AnnotateWithShard(*part->shard, part->outcome.status());
@@ -416,8 +419,9 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   void OnPartFinished() {
-    if (pending_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
-    // The thread that delivered the last response has other calls to serve.
+    if (pending_parts_.fetch_sub(1, std::memory_order_acq_rel) != 1) return;
+    // Merge large responses on a compute thread, so as not to block the thread that delivered the
+    // last response.
     constexpr size_t kInlineMergeBytesMax = 1 << 20;
     if (Op::kIsWrite || parts_.size() == 1 || memory_.bytes() <= kInlineMergeBytesMax) {
       return OnAllPartsFinished();
@@ -427,7 +431,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   }
 
   void OnAllPartsFinished() {
-    memory_.Release();  // The merged report is charged instead.
+    memory_.Release();  // From here on, the merged report is charged instead of the parts.
     std::vector<PartType*> leaves;
     leaves.reserve(parts_.size());
     CollectLeaves(&parts_, &leaves);
@@ -487,7 +491,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
     std::erase_if(parts, [](const PartType* part) { return part->outdated != Outdated::kFenced; });
     const auto self = this->shared_from_this();
     stamp_ = {};
-    pending_.store(parts.size(), std::memory_order_relaxed);
+    pending_parts_.store(parts.size(), std::memory_order_relaxed);
     for (PartType* part : parts) {
       part->stamp = {};
       part->outdated = Outdated::kNo;
@@ -514,7 +518,7 @@ class FanOut : public std::enable_shared_from_this<FanOut<Op>> {
   // The parts from before each restart, kept because the thread that sent them may still be using
   // them.
   std::vector<std::vector<PartType>> replaced_parts_;
-  std::atomic<size_t> pending_{0};
+  std::atomic<size_t> pending_parts_{0};
   CatalogStamp stamp_;  // Given to new parts.
 };
 

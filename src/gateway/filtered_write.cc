@@ -41,15 +41,15 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   // Issues the next call. If the response arrives synchronously, the outer loop continues instead
   // of recursing, which keeps the stack bounded.
   void Run() {
-    if (calls_.fetch_add(1) > 0) return;
+    if (pending_calls_.fetch_add(1) > 0) return;
     do {
       page_.records.empty() ? Read() : Write();
-    } while (calls_.fetch_sub(1) > 1);
+    } while (pending_calls_.fetch_sub(1) > 1);
   }
 
  private:
   void Read() {
-    ScrollQuery query{from_, kPagePoints, filter_};
+    ScrollQuery query{next_page_start_, kPagePoints, filter_};
     if (!retry_ids_.empty()) {
       retry_batch_size_ = std::min(retry_batch_size_, retry_ids_.size());
       // Restricted to these ids, the filter is cheap to evaluate.
@@ -60,7 +60,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
                     [self = shared_from_this()](StatusOr<RecordsReport> page) {
                       if (!page.ok()) return self->Fail(page.status());
                       if (self->retry_ids_.empty()) {
-                        self->from_ = page->next;
+                        self->next_page_start_ = page->next;
                         self->uncounted_points_ = page->records.size();
                       }
                       self->page_ = *std::move(page);
@@ -74,10 +74,10 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
     for (const Record& record : page_.records) {
       const auto sent = write_index_.find(record.id);
       if (sent != write_index_.end() && sent->second == record.version)
-        committed_.insert(record.id);
+        written_ids_.insert(record.id);
     }
     std::erase_if(page_.records,
-                  [this](const Record& record) { return committed_.contains(record.id); });
+                  [this](const Record& record) { return written_ids_.contains(record.id); });
   }
 
   void Write() {
@@ -112,7 +112,7 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
       uncounted_points_ -= newly_changed;
       for (const WriteReport::CommittedPart& part : report->committed_parts) {
         if (part.result.changed_count >= part.ids.size()) {
-          committed_.insert(part.ids.begin(), part.ids.end());
+          written_ids_.insert(part.ids.begin(), part.ids.end());
           continue;
         }
         for (const PointId& id : part.ids) write_index_[id] = part.result.index.value();
@@ -158,10 +158,10 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
                      retry_ids_.begin() + static_cast<std::ptrdiff_t>(
                                               std::min(retry_batch_size_, retry_ids_.size())));
     if (retry_ids_.empty()) {
-      committed_.clear();
+      written_ids_.clear();
       write_index_.clear();
     }
-    if (retry_ids_.empty() && !from_.has_value()) return done_(std::move(report_));
+    if (retry_ids_.empty() && !next_page_start_.has_value()) return done_(std::move(report_));
     Run();
   }
 
@@ -171,16 +171,16 @@ class FilteredWrite : public std::enable_shared_from_this<FilteredWrite> {
   const WriteOp op_;
   const FilterRef filter_;
   Callback<WriteReport> done_;
-  std::atomic<int> calls_{0};       // Pending calls, including the one that Run is issuing.
-  std::optional<PointId> from_;     // The start of the next page.
-  RecordsReport page_;              // The page to write next.
-  std::vector<PointId> retry_ids_;  // Ids from the last page that must be retried.
-  size_t retry_batch_size_ = 0;     // How many of those ids to retry together.
-  std::set<PointId> committed_;     // Points of the page that are known to be written.
-  // For a shard that skipped some points: the log index of the write, by point id. A point with
-  // that version was written.
+  std::atomic<int> pending_calls_{0};       // Pending calls, including the one that Run is issuing.
+  std::optional<PointId> next_page_start_;  // The start of the next page.
+  RecordsReport page_;                      // The page to write next.
+  std::vector<PointId> retry_ids_;          // Ids from the last page that must be retried.
+  size_t retry_batch_size_ = 0;             // How many of those ids to retry together.
+  std::set<PointId> written_ids_;           // Points of the page that are known to be written.
+  // The log index of the write, by point id, for the shards that skipped some points. A point whose
+  // version equals that index was written rather than skipped.
   std::map<PointId, uint64_t> write_index_;
-  uint64_t uncounted_points_ = 0;  // The most that the page can still add to changed_count.
+  uint64_t uncounted_points_ = 0;  // Points of the page not yet added to changed_count.
   int conflict_count_ = 0;
   WriteReport report_;
 };

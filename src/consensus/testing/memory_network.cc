@@ -206,9 +206,9 @@ void MemoryNetwork::SetLoss(int percent) {
   loss_percent_ = percent;
 }
 
-void MemoryNetwork::DropSnapshotResponses(bool lost) {
+void MemoryNetwork::DropSnapshotResponses(bool drop) {
   MutexLock lock(mutex_);
-  drop_snapshot_responses_ = lost;
+  drop_snapshot_responses_ = drop;
 }
 
 void MemoryNetwork::Crash(NodeId node) {
