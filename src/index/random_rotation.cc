@@ -19,7 +19,8 @@ void Butterflies(float* __restrict low, float* __restrict high, size_t count) {
   }
 }
 
-// Multiplies the norm by sqrt(size). `size` is a power of two, at least 4.
+// In-place unnormalized Walsh-Hadamard transform, which multiplies the norm by sqrt(size). `size`
+// must be a power of two and at least 4.
 void WalshHadamard(float* values, size_t size) {
   // The first two levels are too narrow for the compiler to vectorize as loops.
   for (float* x = values; x < values + size; x += 4) {

@@ -9,9 +9,10 @@ namespace vectron::index {
 // any vector evenly over all components, which then look like independent normal variables.
 //
 // Each of its rounds flips random signs and applies the Walsh-Hadamard transform (Ailon and
-// Chazelle, "The Fast Johnson-Lindenstrauss Transform", 2009). That needs a power of two, so in
-// other dimensions the rounds alternate between the first and the last such block, and one step of
-// Kac's walk mixes the two halves of the vector in between.
+// Chazelle, "The Fast Johnson-Lindenstrauss Transform", 2009). That transform needs a power-of-two
+// length. For other dimensions, the rounds apply it alternately to the longest power-of-two prefix
+// and suffix of the vector, and each round ends with one step of Kac's walk, which mixes the two
+// halves of the vector.
 //
 // The transform depends only on the dimension. Checkpoints rely on that, so it must not change.
 // Immutable, and therefore thread-safe.
@@ -20,7 +21,7 @@ class RandomRotation {
   // `dimension` must be a positive multiple of 4.
   explicit RandomRotation(size_t dimension);
 
-  // Rotate dimension() floats in place, forward or back.
+  // Apply the rotation or its inverse in place to a vector of dimension() floats.
   void Apply(float* vector) const;
   void Invert(float* vector) const;
 

@@ -63,14 +63,14 @@ IndexOptions OptionsOf(const SyntheticDataset& data) {
 
 class EveryDataset : public ::testing::TestWithParam<std::string_view> {};
 
-std::vector<std::string_view> Names() {
+std::vector<std::string_view> DatasetNames() {
   std::vector<std::string_view> names;
   for (const testing::DatasetGenerator& kind : testing::DatasetGenerators())
     names.push_back(kind.name);
   return names;
 }
 
-INSTANTIATE_TEST_SUITE_P(Reachability, EveryDataset, ::testing::ValuesIn(Names()),
+INSTANTIATE_TEST_SUITE_P(Reachability, EveryDataset, ::testing::ValuesIn(DatasetNames()),
                          [](const auto& info) {
                            std::string name(info.param);
                            std::erase(name, '-');
@@ -115,17 +115,17 @@ TEST_P(EveryDataset, RecallGrowsWithEfAndReachesOne) {
   const auto index = MakeIndex(OptionsOf(data));
   testing::PutAll(*index, RowsOf(data));
   LinkAll(*index);
-  double found = 0;
-  double found_before = 0;
+  double recall = 0;
+  double best_recall = 0;
   for (uint32_t ef = data.k;; ef *= 2) {
-    found = RecallOf(*index, data, ef);
+    recall = RecallOf(*index, data, ef);
     // A search that ends in a tie is repeated with a larger k, so a larger ef without a tie can
     // have slightly lower recall.
-    EXPECT_GE(found + found_before / 100, found_before) << ef;
-    found_before = std::max(found, found_before);
+    EXPECT_GE(recall + best_recall / 100, best_recall) << ef;
+    best_recall = std::max(recall, best_recall);
     if (ef >= kCount) break;
   }
-  EXPECT_EQ(found, 1.0);
+  EXPECT_EQ(recall, 1.0);
 }
 
 // When far more than ef vectors share a code, code distances cannot rank them.
@@ -137,11 +137,11 @@ TEST(Reachability, FindsVectorsThatShareACode) {
     testing::PutAll(*index, vectors);
     LinkAll(*index);
     const Vectors subset(vectors.begin(), vectors.begin() + 300);
-    size_t missed_before = subset.size() / 100;
+    size_t missed_count_max = subset.size() / 100;
     for (const uint32_t ef : {64, 64, 256, 1024, 4096, 6000}) {
       const size_t missed_count = CountMissed(*index, subset, ef);
-      EXPECT_LE(missed_count, missed_before) << kind << " " << ef;
-      missed_before = std::min(missed_count, missed_before);
+      EXPECT_LE(missed_count, missed_count_max) << kind << " " << ef;
+      missed_count_max = std::min(missed_count, missed_count_max);
     }
   }
 }
@@ -202,7 +202,9 @@ TEST(Reachability, FindsOutliersAfterDeletionsAndReload) {
     auto index = MakeIndex(OptionsOf(data));
     const std::vector<Slot> slots = testing::PutAll(*index, vectors);
     LinkAll(*index);
-    constexpr size_t kDeleted = 4'000;  // Includes the first node of each cluster and many parents.
+    // The deleted range includes the first node of each cluster and the parents of many other
+    // nodes.
+    constexpr size_t kDeleted = 4'000;
     Vectors outliers;
     for (const uint32_t row : data.outliers) {
       if (row >= kDeleted) outliers.push_back(vectors[row]);
@@ -276,7 +278,7 @@ TEST(Duplicates, SearchReturnsAllCopies) {
     const auto expect_found = [&](const char* when) {
       EXPECT_EQ(CountUnreachable(*index), 0u) << when;
       for (size_t group = 0; group < kGroups; ++group) {
-        // Under dot, the best hits may belong to other groups.
+        // With the dot metric, the best hits may belong to other groups.
         const auto count = static_cast<uint32_t>(members[group].size());
         if (count == 0) continue;
         const auto exact = SearchOrDie(*index, vectors[group], {.k = count, .exact = true});

@@ -41,7 +41,7 @@ Vectors Join(Vectors first, const Vectors& second) {
   return first;
 }
 
-Vectors Same(size_t count, size_t dimension, float value) {
+Vectors IdenticalVectors(size_t count, size_t dimension, float value) {
   return Vectors(count, std::vector<float>(dimension, value));
 }
 
@@ -114,13 +114,13 @@ const Case kCases[] = {
      1100},
     {"IdenticalThenOthers", Metric::kL2,
      [] {
-       return Data{Join(Same(1500, kDimension, 1), Gaussian(1500, kDimension, 3)),
+       return Data{Join(IdenticalVectors(1500, kDimension, 1), Gaussian(1500, kDimension, 3)),
                    Gaussian(50, kDimension, 2)};
      },
      1100},
     {"IdenticalThenFewOthers", Metric::kL2,
      [] {
-       return Data{Join(Same(2500, kDimension, 100), Gaussian(100, kDimension, 3)),
+       return Data{Join(IdenticalVectors(2500, kDimension, 100), Gaussian(100, kDimension, 3)),
                    Gaussian(50, kDimension, 2)};
      },
      1100},
@@ -163,7 +163,7 @@ TEST(QuantizationNoise, EstimatesFractionPushedOutOfBeam) {
   EXPECT_NEAR(noise.deviation(), 1.25, 0.01);
   EXPECT_EQ(noise.ExpectedRecallLoss(exact.data(), 10, std::numeric_limits<float>::infinity()), 0);
   EXPECT_LT(noise.ExpectedRecallLoss(exact.data(), 10, 78), 1e-6);
-  // At the bound itself, half are lost.
+  // A vector exactly at the pruning bound is missed with probability 0.5.
   const float at_bound = 16;
   EXPECT_NEAR(noise.ExpectedRecallLoss(&at_bound, 1, 6), 0.5, 1e-6);
 }
@@ -224,9 +224,9 @@ TEST_P(QuantizedVersusFloat, HaveSimilarRecall) {
   LinkAll(*codes);
   LinkAll(*floats);
   for (const uint32_t ef : {64u, 256u}) {
-    const double by_floats = Recall(*floats, data.queries, ef);
-    const double by_codes = Recall(*codes, data.queries, ef);
-    EXPECT_GE(by_codes, by_floats - 0.02) << ef;
+    const double float_recall = Recall(*floats, data.queries, ef);
+    const double quantized_recall = Recall(*codes, data.queries, ef);
+    EXPECT_GE(quantized_recall, float_recall - 0.02) << ef;
   }
 }
 
@@ -320,13 +320,13 @@ TEST(Recall, RetrainsWhenFallbackRateIsHigh) {
     }
     return vectors;
   };
-  const auto one_far = [](size_t count, uint64_t seed) {
+  const auto shifted_in_one_dimension = [](size_t count, uint64_t seed) {
     constexpr size_t kManyDimensions = 256;
     Vectors vectors = Gaussian(count, kManyDimensions, seed);
     for (auto& vector : vectors) vector[3] = 300 + 100 * vector[3];
     return vectors;
   };
-  const auto replaced = [&](const Vectors& before, const Vectors& after) {
+  const auto fallback_rate_after_replacing = [&](const Vectors& before, const Vectors& after) {
     const auto index = MakeIndex({.dimension = static_cast<uint32_t>(after[0].size())});
     std::vector<Slot> slots = PutAll(*index, before);
     LinkAll(*index);
@@ -342,8 +342,10 @@ TEST(Recall, RetrainsWhenFallbackRateIsHigh) {
     Recall(*index, Vectors(after.begin(), after.begin() + 100), 64);
     return index->Stats().fallback_rate;
   };
-  EXPECT_LT(replaced(Gaussian(kCount, kDimension, 1), narrow(kCount, 2)), 0.1);
-  EXPECT_LT(replaced(Gaussian(kCount, 256, 3), one_far(kCount, 4)), 0.1);
+  EXPECT_LT(fallback_rate_after_replacing(Gaussian(kCount, kDimension, 1), narrow(kCount, 2)), 0.1);
+  EXPECT_LT(
+      fallback_rate_after_replacing(Gaussian(kCount, 256, 3), shifted_in_one_dimension(kCount, 4)),
+      0.1);
 }
 
 // One non-integer component in 128 is below the 1% out-of-range threshold, yet it is what
@@ -373,12 +375,13 @@ TEST(Recall, RetrainsIntegralCodesWhenTheyBecomeLossy) {
 TEST(Recall, SearchEscapesClusterOfIdenticalVectors) {
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
     const Case test_case{"", Metric::kL2, {}, 0};
-    const Data data{Join(Same(1000, 32, 1), Gaussian(3000, 32, 1)), Gaussian(50, 32, 2)};
+    const Data data{Join(IdenticalVectors(1000, 32, 1), Gaussian(3000, 32, 1)),
+                    Gaussian(50, 32, 2)};
     const auto index = Build(test_case, data, quantization);
     LinkAll(*index);
     EXPECT_GE(Recall(*index, data.queries, 64), 0.95);
     EXPECT_GE(Recall(*index, data.queries, 512), 0.98);
-    EXPECT_EQ(Recall(*index, Same(1, 32, 1), 64), 1);
+    EXPECT_EQ(Recall(*index, IdenticalVectors(1, 32, 1), 64), 1);
   }
 }
 
@@ -386,14 +389,14 @@ TEST(Recall, SearchEscapesClusterOfIdenticalVectors) {
 // first.
 TEST(Recall, FindsDistantCluster) {
   constexpr size_t kCount = 20'000;
-  constexpr size_t kPart = 333;
+  constexpr size_t kClusterStride = 333;
   Vectors vectors = ClusteredVectors(kCount, 32, 5, /*cluster_count=*/1);
-  Vectors island;
+  Vectors distant_cluster;
   for (size_t i = 0; i < kCount; ++i) {
     vectors[i][0] *= 0.1f;
-    if (i % kPart != 1) continue;
+    if (i % kClusterStride != 1) continue;
     vectors[i][0] = 100;
-    island.push_back(vectors[i]);
+    distant_cluster.push_back(vectors[i]);
   }
   IndexOptions options;
   options.dimension = 32;
@@ -401,7 +404,7 @@ TEST(Recall, FindsDistantCluster) {
   PutAll(*index, vectors);
   LinkAll(*index);
   // Recall is 0.67 if neighbor lists are always full.
-  EXPECT_GE(RecallAt10(*index, island, 128), 0.75);
+  EXPECT_GE(RecallAt10(*index, distant_cluster, 128), 0.75);
 }
 
 }  // namespace

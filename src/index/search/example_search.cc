@@ -30,27 +30,29 @@ float SimilarityOf(Metric metric, float distance) {
   return IsSmallerScoreBetter(metric) ? -distance : ScoreOf(metric, distance);
 }
 
-// Number of seeds searched per round, and the minimum k of each search.
+// A seed is a stored vector whose neighbors are searched to find more candidates. Each round of
+// SearchNearBest uses up to this many seeds.
 constexpr size_t kSeedsPerRound = 8;
-constexpr uint32_t kNearbyMin = 48;
+constexpr uint32_t kNeighborCountMin = 48;  // Minimum k of each neighbor search.
 constexpr int kRoundsMax = 64;
 // Bounds on the number of top candidates that are used as seeds, regardless of k.
-constexpr size_t kBestMin = 24;
-constexpr size_t kBestMax = 256;
+constexpr size_t kSeedPoolMin = 24;
+constexpr size_t kSeedPoolMax = 256;
 // Random seeds are used because the best results may be far from all examples.
 constexpr int kRandomSeeds = 8;
-// Maximum k and its growth factor when searching near the target for points on the positive side of
-// all pairs.
-constexpr uint32_t kTargetDepthMax = 4'096;
-constexpr uint32_t kExampleDepthFactor = 4;
+// Maximum k of SearchNearTarget, and the factor by which it increases k in each iteration. It looks
+// for points that are closer to the positive than to the negative example of every context pair.
+constexpr uint32_t kTargetSearchKMax = 4'096;
+constexpr uint32_t kTargetSearchKGrowth = 4;
 
-struct Scored {
+struct ScoredCandidate {
   Slot slot = kNoSlot;
   uint64_t label = 0;
   float score = 0;
 };
 
-// Memory per candidate besides its distances: its Hit, its hash table entry and its Scored.
+// Memory per candidate besides its distances: its Hit, its hash table entry and its
+// ScoredCandidate.
 constexpr size_t kCandidateBytes = 96;
 
 // Orders hits by descending score.
@@ -58,23 +60,23 @@ class ScoredOrder {
  public:
   explicit ScoredOrder(const SearchOptions& options) : options_(options) {}
 
-  bool operator()(const Scored& a, const Scored& b) const {
+  bool operator()(const ScoredCandidate& a, const ScoredCandidate& b) const {
     if (a.score != b.score) return a.score > b.score;
     if (options_.label_less && a.label != b.label) return options_.label_less(a.label, b.label);
     return a.slot < b.slot;
   }
-  bool IsAfterCursor(const Scored& hit) const {
+  bool IsAfterCursor(const ScoredCandidate& hit) const {
     if (!options_.after.has_value()) return true;
     if (hit.score != options_.after->score) return hit.score < options_.after->score;
     return options_.after->is_label_after && options_.after->is_label_after(hit.label);
   }
   // Returns the best k hits, with unique labels.
-  std::vector<ScoredHit> Best(std::vector<Scored> scored) const {
-    std::erase_if(scored, [this](const Scored& hit) { return !IsAfterCursor(hit); });
+  std::vector<ScoredHit> Best(std::vector<ScoredCandidate> scored) const {
+    std::erase_if(scored, [this](const ScoredCandidate& hit) { return !IsAfterCursor(hit); });
     std::vector<ScoredHit> best;
     if (!ChargedSort(&scored, *this)) return best;
     absl::flat_hash_set<uint64_t> labels;
-    for (const Scored& hit : scored) {
+    for (const ScoredCandidate& hit : scored) {
       if (best.size() == options_.k) break;
       if (labels.insert(hit.label).second) best.push_back({hit.label, hit.score});
     }
@@ -102,8 +104,9 @@ class ExampleSearch {
     if (is_small || options_.exact) {
       // Allow for vectors that were added after the count was read.
       constexpr uint64_t kCountSlack = 1'024;
-      const auto all = static_cast<uint32_t>(std::min(stats.live_count + kCountSlack, kSlotsMax));
-      VECTRON_RETURN_IF_ERROR(Score(options_, all));
+      const auto count_max =
+          static_cast<uint32_t>(std::min(stats.live_count + kCountSlack, kSlotsMax));
+      VECTRON_RETURN_IF_ERROR(Score(options_, count_max));
       SearchTrace::SetPlan("scan");
     } else {
       VECTRON_RETURN_IF_ERROR(SearchNearExamples(stats.slot_count));
@@ -123,7 +126,7 @@ class ExampleSearch {
     filtered_options.label_less = nullptr;
     const size_t width = query_.vectors().size();
     absl::flat_hash_map<Slot, size_t> index_of_slot;
-    std::vector<Scored> found;
+    std::vector<ScoredCandidate> found;
     std::vector<float> distances;         // `width` distances per candidate.
     std::vector<size_t> distance_counts;  // Number of distances computed per candidate.
     MemoryCharge memory;
@@ -174,11 +177,11 @@ class ExampleSearch {
     return hits.size() < count ? std::numeric_limits<float>::infinity() : hits.back().distance;
   }
 
-  uint32_t NeighborCount() const { return std::max(options_.k, kNearbyMin); }
+  uint32_t NeighborCount() const { return std::max(options_.k, kNeighborCountMin); }
 
   Status ScoreCandidates(const Roaring& candidates) {
     if (candidates.isEmpty()) return OkStatus();
-    VECTRON_RETURN_IF_ERROR(memory_.Add(candidates.cardinality() * 2 * sizeof(Scored)));
+    VECTRON_RETURN_IF_ERROR(memory_.Add(candidates.cardinality() * 2 * sizeof(ScoredCandidate)));
     SearchOptions filtered_options = options_;
     filtered_options.filter = nullptr;
     filtered_options.filter_slots = &candidates.roaring;
@@ -203,29 +206,31 @@ class ExampleSearch {
     return ScoreCandidates(candidates);
   }
 
-  // Searches ever farther from the target until more distant points cannot be among the best.
+  // Searches near the target with increasing k, until more distant points cannot be in the top k.
   Status SearchNearTarget() {
     const Metric metric = index_.options().metric;
-    for (uint32_t depth = NeighborCount() * kExampleDepthFactor; depth <= kTargetDepthMax;
-         depth *= kExampleDepthFactor) {
+    for (uint32_t depth = NeighborCount() * kTargetSearchKGrowth; depth <= kTargetSearchKMax;
+         depth *= kTargetSearchKGrowth) {
       Roaring candidates;
       VECTRON_ASSIGN_OR_RETURN(const float farthest,
                                SearchNear(query_.vectors()[0], depth, &candidates));
       VECTRON_RETURN_IF_ERROR(ScoreCandidates(candidates));
       const float score_bound = query_.ScoreUpperBound(metric, farthest);
-      const auto count = std::count_if(scored_.begin(), scored_.end(), [&](const Scored& hit) {
-        return order_.IsAfterCursor(hit) && hit.score >= score_bound;
-      });
+      const auto count =
+          std::count_if(scored_.begin(), scored_.end(), [&](const ScoredCandidate& hit) {
+            return order_.IsAfterCursor(hit) && hit.score >= score_bound;
+          });
       if (static_cast<uint64_t>(count) >= options_.k) break;
     }
     return OkStatus();
   }
 
+  // Repeatedly searches near the best candidates so far, until all of them have been used as seeds.
   Status SearchNearBest() {
     absl::flat_hash_set<Slot> expanded;  // Slots that were already used as seeds.
     for (int round = 0; round < kRoundsMax; ++round) {
       const size_t best_count =
-          std::min(scored_.size(), std::clamp<size_t>(options_.k, kBestMin, kBestMax));
+          std::min(scored_.size(), std::clamp<size_t>(options_.k, kSeedPoolMin, kSeedPoolMax));
       std::partial_sort(scored_.begin(), scored_.begin() + static_cast<ptrdiff_t>(best_count),
                         scored_.end(), order_);
       Roaring candidates;
@@ -247,7 +252,7 @@ class ExampleSearch {
   const ExampleQuery& query_;
   const SearchOptions& options_;
   const ScoredOrder order_{options_};
-  std::vector<Scored> scored_;
+  std::vector<ScoredCandidate> scored_;
   absl::flat_hash_set<Slot> seen_;
   MemoryCharge memory_;  // Covers scored_ and seen_ over the rounds of a graph search.
 };
@@ -281,7 +286,8 @@ std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) co
   };
   std::vector<std::vector<float>> probes;
   if (scoring_.kind == ExampleScoring::Kind::kWeightedSum) {
-    // Under l2, with a positive total weight, the score falls with the distance from this centroid.
+    // Probe the weighted centroid of the examples. For l2 with a positive total weight, the score
+    // decreases with the distance from it.
     const std::vector<float>& weights = scoring_.weights;
     const float total = std::abs(std::accumulate(weights.begin(), weights.end(), 0.0f));
     probes.emplace_back(dimension);
@@ -298,8 +304,8 @@ std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) co
   for (const float step : {0.5f, 2.0f, 8.0f}) {
     std::vector<float>& probe = probes.emplace_back(dimension);
     if (has_target_) std::copy(vectors_[0].begin(), vectors_[0].end(), probe.begin());
-    const float from_start = has_target_ ? step : 1 + step;
-    add(scoring_.positives, from_start * mean_scale(scoring_.positives), &probe);
+    const float positive_weight = has_target_ ? step : 1 + step;
+    add(scoring_.positives, positive_weight * mean_scale(scoring_.positives), &probe);
     add(scoring_.negatives, -step * mean_scale(scoring_.negatives), &probe);
   }
   // Drop zero and non-finite vectors.
@@ -313,7 +319,7 @@ std::vector<std::vector<float>> ExampleQuery::MakeProbeVectors(Metric metric) co
 
 float ExampleQuery::ScoreUpperBound(Metric metric, float distance) const {
   const float similarity = SimilarityOf(metric, distance);
-  // The distance is infinite.
+  // An infinite distance contributes 0 to the score.
   if (!std::isfinite(similarity)) return static_cast<float>(scoring_.positives.size());
   return static_cast<float>(scoring_.positives.size()) + FastSigmoid(similarity);
 }
@@ -353,7 +359,7 @@ float ExampleQuery::Score(Metric metric, std::span<const float> distances) const
       }
       return score;
     case ExampleScoring::Kind::kWeightedSum: {
-      // In float, large weights could overflow to NaN, which has no rank.
+      // Sum in double. In float, large weights could overflow and give NaN, which cannot be sorted.
       constexpr double kScoreMax = std::numeric_limits<float>::max();
       double sum = 0;
       for (size_t i = 0; i < scoring_.weights.size(); ++i) {
@@ -376,9 +382,9 @@ namespace {
 // Scores the union of the results of one exact search per example. find(example, options) must
 // return the hits.
 template <typename Find>
-StatusOr<std::vector<Scored>> ScoreAllHits(uint64_t live_count, Metric metric,
-                                           const ExampleQuery& query, const SearchOptions& options,
-                                           Find find) {
+StatusOr<std::vector<ScoredCandidate>> ScoreAllHits(uint64_t live_count, Metric metric,
+                                                    const ExampleQuery& query,
+                                                    const SearchOptions& options, Find find) {
   SearchOptions all = options;
   all.k = static_cast<uint32_t>(std::clamp<uint64_t>(live_count, 1, kSlotsMax));
   all.after.reset();
@@ -399,7 +405,7 @@ StatusOr<std::vector<Scored>> ScoreAllHits(uint64_t live_count, Metric metric,
       hit_distances[i] = hit.distance;
     }
   }
-  std::vector<Scored> scored;
+  std::vector<ScoredCandidate> scored;
   scored.reserve(distances.size());
   for (const auto& [key, hit_distances] : distances) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(example_count * work::kStep));
@@ -410,21 +416,22 @@ StatusOr<std::vector<Scored>> ScoreAllHits(uint64_t live_count, Metric metric,
 
 // Adds up to k vectors that share no term with any example. They all have the same score, which can
 // beat that of vectors near a negative example.
-void AddUnrelated(const SparseIndex& index, const ExampleQuery& query, const SearchOptions& options,
-                  std::vector<Scored>* scored) {
+void AddNonOverlappingVectors(const SparseIndex& index, const ExampleQuery& query,
+                              const SearchOptions& options, std::vector<ScoredCandidate>* scored) {
   const ScoredOrder order(options);
   const float score = query.Score(Metric::kDot, std::vector<float>(query.vectors().size()));
-  const auto is_better = [&](const Scored& hit) {
+  const auto is_better = [&](const ScoredCandidate& hit) {
     return hit.score > score && order.IsAfterCursor(hit);
   };
   if (std::count_if(scored->begin(), scored->end(), is_better) >= options.k) return;
-  Roaring related;
-  for (const Scored& hit : *scored) related.add(hit.slot);
+  Roaring overlapping;
+  for (const ScoredCandidate& hit : *scored) overlapping.add(hit.slot);
   // The worst hit is on top.
-  std::priority_queue<Scored, std::vector<Scored>, ScoredOrder> best(order);
+  std::priority_queue<ScoredCandidate, std::vector<ScoredCandidate>, ScoredOrder> best(order);
   index.ForEachLive([&](Slot slot, uint64_t label) {
-    const Scored hit{slot, label, score};
-    if (!ChargeWork(work::kLookup) || related.contains(slot) || !order.IsAfterCursor(hit)) return;
+    const ScoredCandidate hit{slot, label, score};
+    if (!ChargeWork(work::kLookup) || overlapping.contains(slot) || !order.IsAfterCursor(hit))
+      return;
     if (options.filter_slots != nullptr && !roaring_bitmap_contains(options.filter_slots, slot))
       return;
     if (best.size() == options.k && !order(hit, best.top())) return;
@@ -446,9 +453,9 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const SparseIndex& index,
     return index.Search(examples[i], all);
   };
   VECTRON_ASSIGN_OR_RETURN(
-      std::vector<Scored> scored,
+      std::vector<ScoredCandidate> scored,
       ScoreAllHits(index.Stats().live_count, Metric::kDot, query, options, find));
-  AddUnrelated(index, query, options, &scored);
+  AddNonOverlappingVectors(index, query, options, &scored);
   return ScoredOrder(options).Best(std::move(scored));
 }
 
@@ -459,7 +466,7 @@ StatusOr<std::vector<ScoredHit>> SearchByExamples(const MultiIndex& index,
     return index.Search(query.vectors()[i], all);
   };
   VECTRON_ASSIGN_OR_RETURN(
-      std::vector<Scored> scored,
+      std::vector<ScoredCandidate> scored,
       ScoreAllHits(index.Stats().live_count, index.options().metric, query, options, find));
   return ScoredOrder(options).Best(std::move(scored));
 }

@@ -109,15 +109,15 @@ class ExampleSearchTest : public ::testing::TestWithParam<std::tuple<Metric, Kin
     const auto hits = SearchByExamples(*index_, query, options);
     EXPECT_TRUE(hits.ok()) << hits.status();
     EXPECT_EQ(hits->size(), options.k);
-    constexpr double kRounding = 1e-4;
+    constexpr double kTolerance = 1e-4;
     size_t found = 0;
     std::set<uint64_t> labels;
     for (const ScoredHit& hit : *hits) {
       EXPECT_TRUE(labels.insert(hit.label).second);
       const size_t i = (hit.label - LabelOf(0)) / (LabelOf(1) - LabelOf(0));
       EXPECT_TRUE(passes(i));
-      EXPECT_NEAR(hit.score, TrueScore(metric, examples, vectors_[i]), kRounding);
-      if (hit.score >= scores[options.k - 1] - kRounding) ++found;
+      EXPECT_NEAR(hit.score, TrueScore(metric, examples, vectors_[i]), kTolerance);
+      if (hit.score >= scores[options.k - 1] - kTolerance) ++found;
     }
     return static_cast<double>(found) / options.k;
   }
@@ -138,19 +138,19 @@ TEST_P(ExampleSearchTest, GraphSearchHasHighRecall) {
   Fill(0);
   Random random(3);
   constexpr int kQueries = 40;
-  double all = 0;
-  double half = 0;
+  double unfiltered_recall = 0;
+  double filtered_recall = 0;
   Roaring even;
   for (uint32_t slot = 0; slot < kPointCount; slot += 2) even.add(slot);
   for (int i = 0; i < kQueries; ++i) {
     const Examples examples = RandomExamples(&random);
-    all += Recall(examples, {.k = 10}, [](size_t) { return true; });
-    half +=
+    unfiltered_recall += Recall(examples, {.k = 10}, [](size_t) { return true; });
+    filtered_recall +=
         Recall(examples, {.k = 10, .filter_slots = &even.roaring, .filter_count = kPointCount / 2},
                [](size_t slot) { return slot % 2 == 0; });
   }
-  EXPECT_GT(all / kQueries, 0.95);
-  EXPECT_GT(half / kQueries, 0.95);
+  EXPECT_GT(unfiltered_recall / kQueries, 0.95);
+  EXPECT_GT(filtered_recall / kQueries, 0.95);
 }
 
 INSTANTIATE_TEST_SUITE_P(

@@ -13,10 +13,11 @@ namespace vectron::index {
 namespace {
 
 // Number of candidates buffered before rescoring, so that the nearest can be rescored first.
-constexpr size_t kGatheredMin = 256;
-constexpr size_t kGatheredMax = 16'384;
-// Low-bit codes buffer more, because early results prune less and vectors are usually on disk.
-constexpr size_t kLowBitGatheredMin = 1024;
+constexpr size_t kCandidateBufferMin = 256;
+constexpr size_t kCandidateBufferMax = 16'384;
+// The buffer is larger for low-bit codes, because their early results prune fewer candidates and
+// the full vectors are usually on disk.
+constexpr size_t kLowBitCandidateBufferMin = 1024;
 constexpr size_t kRescoreBatch = 16;
 // Width of the confidence interval of a low-bit code, in standard deviations.
 constexpr double kScanZScoreMax = 3.1;
@@ -24,7 +25,7 @@ constexpr double kScanZScoreMax = 3.1;
 }  // namespace
 
 bool FullScan::Run(std::span<const float> query, std::vector<Hit>* hits) {
-  count_ = options_.k;
+  k_ = options_.k;
   Scorer scorer = core_.MakeScorerIf([this](const CodeSet& set) {
     return !options_.ignore_codes && !(options_.exact && set.rabitq != nullptr);
   });
@@ -61,39 +62,42 @@ bool FullScan::Scan(std::span<const float> query, const Scorer& scorer) {
   std::vector<Candidate>& candidates = scratch_.candidates;
   candidates.clear();
   const bool is_probabilistic = accuracy_ == CodeAccuracy::kProbabilistic;
-  const size_t gathered_max =
-      std::clamp(count_, is_probabilistic ? kLowBitGatheredMin : kGatheredMin, kGatheredMax);
-  bool finished = true;
-  const auto take = [&](float distance, Slot slot) {
+  const size_t buffer_capacity = std::clamp(
+      k_, is_probabilistic ? kLowBitCandidateBufferMin : kCandidateBufferMin, kCandidateBufferMax);
+  bool within_budget = true;
+  const auto add_candidate = [&](float distance, Slot slot) {
     if (distance > code_distance_max_) return;
-    if (is_probabilistic && !MayQualify(scorer, {distance, slot})) return;
+    if (is_probabilistic && !MayBeInTopK(scorer, {distance, slot})) return;
     candidates.push_back({distance, slot});
-    if (candidates.size() == gathered_max) finished = finished && RescoreCandidates(scorer);
+    if (candidates.size() == buffer_capacity)
+      within_budget = within_budget && RescoreCandidates(scorer);
   };
   // Vectors added during the scan appear in the unindexed queue after this position.
   UnindexedQueue::Cursor cursor = core_.unindexed.End();
   SlotFilter::Iterator slot_iterator(filter_, core_.SlotCount());
   const auto next = [&](size_t count_max, Slot* slots) {
-    return finished ? slot_iterator.Next(count_max, slots) : 0;
+    return within_budget ? slot_iterator.Next(count_max, slots) : 0;
   };
-  if (!ScanSlots(scorer, scratch_.query, next, take) || !finished || !RescoreCandidates(scorer)) {
+  if (!ScanSlots(scorer, scratch_.query, next, add_candidate) || !within_budget ||
+      !RescoreCandidates(scorer)) {
     return false;
   }
   if (core_.unindexed.End().position == cursor.position) return true;
-  // The first pass may already have found some of them.
+  // Scan the vectors that were added during the first pass, except those that it already found.
   absl::flat_hash_set<Slot> found;
   for (const Hit& hit : best_) found.insert(hit.slot);
-  const auto next_put = [&](size_t count_max, Slot* slots) {
-    if (!finished) return size_t{0};
+  const auto next_added = [&](size_t count_max, Slot* slots) {
+    if (!within_budget) return size_t{0};
     return core_.unindexed.ReadIf(&cursor, count_max, slots, [&](Slot slot) {
       return !found.contains(slot) && filter_.IsLiveInBitmap(slot);
     });
   };
-  return ScanSlots(scorer, scratch_.query, next_put, take) && finished && RescoreCandidates(scorer);
+  return ScanSlots(scorer, scratch_.query, next_added, add_candidate) && within_budget &&
+         RescoreCandidates(scorer);
 }
 
-bool FullScan::MayQualify(const Scorer& scorer, Candidate candidate) const {
-  if (best_.size() < count_) return true;
+bool FullScan::MayBeInTopK(const Scorer& scorer, Candidate candidate) const {
+  if (best_.size() < k_) return true;
   const float worst = best_.front().distance;
   switch (accuracy_) {
     case CodeAccuracy::kProbabilistic:
@@ -115,11 +119,11 @@ bool FullScan::RescoreCandidates(const Scorer& scorer) {
   for (size_t next = 0; next < candidates.size();) {
     size_t count = 0;
     for (; count < kRescoreBatch && next < candidates.size(); ++next) {
-      if (MayQualify(scorer, candidates[next])) batch[count++] = candidates[next];
+      if (MayBeInTopK(scorer, candidates[next])) batch[count++] = candidates[next];
     }
     if (count == 0) break;
     if (!RescoreBatch(scorer, batch.data(), count)) return false;
-    if (best_.size() == count_ && !scorer.low_bit()) {
+    if (best_.size() == k_ && !scorer.low_bit()) {
       code_distance_max_ = scorer.MaxCodeDistance(best_.front().distance, error_);
     }
   }
@@ -131,7 +135,8 @@ bool FullScan::RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t
   std::array<Slot, kRescoreBatch> slots;
   std::array<const std::byte*, kRescoreBatch> rows;
   std::array<float, kRescoreBatch> distances;
-  // Covers the predicate, which is evaluated only here, and the heap of hits.
+  // Charge the work budget for the filter predicate, which is evaluated only here, and for updating
+  // the heap of hits.
   if (!ChargeWork(count * work::kLookup)) return false;
   size_t passed = 0;
   for (size_t i = 0; i < count; ++i) {
@@ -156,7 +161,7 @@ bool FullScan::RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t
 void FullScan::Offer(float distance, Slot slot) {
   const Hit hit{slot, distance, core_.labels[slot]};
   if (!order_.IsAfterCursor(hit)) return;
-  if (best_.size() == count_) {
+  if (best_.size() == k_) {
     if (!order_(hit, best_.front())) return;
     std::pop_heap(best_.begin(), best_.end(), order_);
     best_.pop_back();

@@ -51,10 +51,11 @@ class FullScan {
   // Returns whether accuracy_ is still valid, given any vectors added during the scan.
   bool AccuracyStillHolds(const Scorer& scorer) const;
   // Returns false if the code of `candidate` shows that it is not in the top k.
-  bool MayQualify(const Scorer& scorer, Candidate candidate) const;
+  bool MayBeInTopK(const Scorer& scorer, Candidate candidate) const;
   // These return false if the budget is exhausted.
   bool RescoreCandidates(const Scorer& scorer);
   bool RescoreBatch(const Scorer& scorer, const Candidate* batch, size_t count);
+  // Adds a hit to best_ if it is in the top k so far and after the pagination cursor.
   void Offer(float distance, Slot slot);
 
   const IndexCore& core_;
@@ -64,7 +65,7 @@ class FullScan {
   SearchScratch& scratch_;
 
   CodeAccuracy accuracy_ = CodeAccuracy::kLossless;
-  size_t count_ = 0;
+  size_t k_ = 0;
   double error_ = 0;             // Bound on the quantization error.
   float code_distance_max_ = 0;  // Candidates with a larger code distance cannot be in the top k.
   std::vector<Hit> best_;        // A heap with the worst hit on top.

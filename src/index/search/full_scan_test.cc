@@ -21,8 +21,8 @@ using testing::SyntheticDataset;
 using testing::Vectors;
 
 // Returns the expected top k, computed by calling Distance for each matching slot.
-std::vector<Hit> Expected(const VectorIndex& index, std::span<const float> query, size_t k,
-                          const std::function<bool(Slot)>& passes = {}) {
+std::vector<Hit> ExpectedHits(const VectorIndex& index, std::span<const float> query, size_t k,
+                              const std::function<bool(Slot)>& passes = {}) {
   const Metric metric = index.options().metric;
   std::vector<Hit> all;
   index.ForEachLive([&](Slot slot, uint64_t label) {
@@ -37,7 +37,7 @@ std::vector<Hit> Expected(const VectorIndex& index, std::span<const float> query
   return all;
 }
 
-SearchOptions ByLabel(uint32_t k) {
+SearchOptions OptionsWithLabelOrder(uint32_t k) {
   SearchOptions options{.k = k};
   options.label_less = std::less<>();
   return options;
@@ -86,10 +86,10 @@ TEST_P(SmallIndex, ReturnsExactResults) {
   }
   const auto compare = [&](std::span<const float> query) {
     for (const uint32_t k : {1u, 10u, 300u}) {
-      SearchOptions options = ByLabel(k);
+      SearchOptions options = OptionsWithLabelOrder(k);
       const std::vector<float> vector(query.begin(), query.end());
-      EXPECT_EQ(SearchOrDie(*index, vector, options), Expected(*index, query, k));
-      const auto expected = Expected(*index, query, k, passes);
+      EXPECT_EQ(SearchOrDie(*index, vector, options), ExpectedHits(*index, query, k));
+      const auto expected = ExpectedHits(*index, query, k, passes);
       options.filter = passes;
       EXPECT_EQ(SearchOrDie(*index, vector, options), expected);
       options.filter = nullptr;
@@ -114,7 +114,7 @@ TEST_P(SmallIndex, PaginatesAfterLastHit) {
   }
   LinkAll(*index);
   const std::vector<float> query(data.Query(0).begin(), data.Query(0).end());
-  SearchOptions options = ByLabel(70);
+  SearchOptions options = OptionsWithLabelOrder(70);
   std::vector<Hit> all;
   for (;;) {
     const auto page = SearchOrDie(*index, query, options);
@@ -124,7 +124,7 @@ TEST_P(SmallIndex, PaginatesAfterLastHit) {
     options.after = {.score = ScoreOf(data.metric, page.back().distance),
                      .is_label_after = [last](uint64_t label) { return last < label; }};
   }
-  EXPECT_EQ(all, Expected(*index, query, 500));
+  EXPECT_EQ(all, ExpectedHits(*index, query, 500));
 }
 
 // Some vectors are far outside the trained ranges, so their codes are clipped.
@@ -140,7 +140,8 @@ TEST(FullScan, FindsVectorsWithClippedCodes) {
       ASSERT_TRUE(index->Put(vectors[i], 1500 + i).ok());
     }
     for (size_t i = 0; i < 200; i += 9) {
-      EXPECT_EQ(SearchOrDie(*index, vectors[i], ByLabel(10)), Expected(*index, vectors[i], 10))
+      EXPECT_EQ(SearchOrDie(*index, vectors[i], OptionsWithLabelOrder(10)),
+                ExpectedHits(*index, vectors[i], 10))
           << MetricName(metric);
     }
   }
@@ -151,7 +152,7 @@ TEST(FullScan, EvaluatesPredicateOnlyForNearestCandidates) {
   testing::PutAll(*index, testing::ClusteredVectors(5000, 16, 1));
   LinkAll(*index);
   size_t checked = 0;
-  SearchOptions options = ByLabel(10);
+  SearchOptions options = OptionsWithLabelOrder(10);
   options.filter = [&](Slot slot) {
     ++checked;
     return slot % 2 == 0;
@@ -160,7 +161,7 @@ TEST(FullScan, EvaluatesPredicateOnlyForNearestCandidates) {
   EXPECT_LT(checked, 500u);
 }
 
-// The scan threshold is well above a few thousand vectors.
+// An index of this size is still below the default full-scan threshold, so results are exact.
 TEST(FullScan, ScansIndexOfTwentyThousandVectors) {
   const SyntheticDataset data = *testing::GenerateDataset("rare-topic", 20'000, 1, 5);
   const auto index = CreateOrDie({.dimension = static_cast<uint32_t>(data.dimension),
@@ -175,7 +176,7 @@ TEST(FullScan, ScansIndexOfTwentyThousandVectors) {
   }
 }
 
-TEST(Numbers, RanksCorrectlyAtExtremeMagnitudes) {
+TEST(NumericRange, RanksCorrectlyAtExtremeMagnitudes) {
   for (const Quantization quantization : {Quantization::kSq8, Quantization::kNone}) {
     for (const float size : {1e-36f, 1e-30f, 1e-25f, 1e-10f, 1.0f, 1e15f, 1e25f, 1e35f}) {
       const auto index = testing::MakeIndex({.dimension = 3, .quantization = quantization});
@@ -196,7 +197,7 @@ TEST(Numbers, RanksCorrectlyAtExtremeMagnitudes) {
   }
 }
 
-TEST(Numbers, CosineStaysWithinUnitRange) {
+TEST(NumericRange, CosineStaysWithinUnitRange) {
   const auto index = CreateOrDie({.dimension = 50, .metric = Metric::kCosine});
   Vectors vectors = testing::ClusteredVectors(1000, 50, 1);
   for (size_t i = 0; i < 500; ++i) {

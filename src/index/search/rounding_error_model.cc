@@ -8,12 +8,12 @@ namespace vectron::index {
 
 RoundingErrorModel::RoundingErrorModel(Metric metric, const Sq8Quantizer& quantizer,
                                        const float* query)
-    : metric_(metric), query_(query), squares_(quantizer.dimension()) {
-  for (size_t d = 0; d < squares_.size(); ++d) {
+    : metric_(metric), query_(query), squared_steps_(quantizer.dimension()) {
+  for (size_t d = 0; d < squared_steps_.size(); ++d) {
     const double step = quantizer.step()[d];
     const double factor = metric == Metric::kDot ? query[d] : 1.0;
     const double square = step * step;
-    squares_[d] = square;
+    squared_steps_[d] = square;
     square_sum_ += square * factor * factor;
     step_sum_ += step;
     fourth_power_sum_ += square * square;
@@ -21,21 +21,22 @@ RoundingErrorModel::RoundingErrorModel(Metric metric, const Sq8Quantizer& quanti
   }
   const bool squares_distances = metric == Metric::kL2 || metric == Metric::kCosine;
   constexpr double kUniformStepsRatio = 0.9;
-  needs_samples_ = squares_distances && square_sum_ < kUniformStepsRatio * widest_square_ *
-                                                          static_cast<double>(squares_.size());
+  needs_samples_ =
+      squares_distances && square_sum_ < kUniformStepsRatio * widest_square_ *
+                                             static_cast<double>(squared_steps_.size());
 }
 
 void RoundingErrorModel::AddSample(const float* vector) {
-  for (size_t d = 0; d < squares_.size(); ++d) {
+  for (size_t d = 0; d < squared_steps_.size(); ++d) {
     const double difference = static_cast<double>(vector[d]) - query_[d];
     differences_ += difference * difference;
-    weighted_differences_ += difference * difference * squares_[d];
+    weighted_differences_ += difference * difference * squared_steps_[d];
   }
 }
 
 // The rounding error of one component has variance step^2 / 12, and the errors of the two vectors
 // add. For vectors much closer together than one step, most components share a code and a few
-// differ by one, which behaves like a coin flip.
+// differ by one, so each component's code difference is approximately a Bernoulli variable.
 double RoundingErrorModel::ZScore(double distance, double code_distance) const {
   if (std::isinf(code_distance)) return HUGE_VAL;
   double mean = distance;
@@ -44,7 +45,7 @@ double RoundingErrorModel::ZScore(double distance, double code_distance) const {
     // Rounding adds a third of a step on average for equal components, and nothing for components
     // more than one step apart. The latter dominate when the mean difference is many steps.
     const double bias_when_far =
-        distance > 0 ? static_cast<double>(squares_.size()) * square_sum_ / (6 * distance)
+        distance > 0 ? static_cast<double>(squared_steps_.size()) * square_sum_ / (6 * distance)
                      : HUGE_VAL;
     mean += std::min(step_sum_ / 3, bias_when_far);
     variance = square_sum_ / 4;

@@ -23,16 +23,17 @@ class RoundingErrorModel {
   void AddSample(const float* vector);
 
   // Returns the number of standard deviations by which `code_distance` exceeds the mean code
-  // distance of vectors at the exact `distance`. Pruning at `code_distance` loses the corresponding
-  // normal tail of those vectors. Both arguments are in the units of Hit::distance.
+  // distance of vectors at the exact `distance`. A search that prunes at `code_distance` misses the
+  // fraction NormalTailProbability(z-score) of those vectors. Both arguments are in the units of
+  // Hit::distance.
   double ZScore(double distance, double code_distance) const;
 
  private:
   const Metric metric_;
   const float* const query_;
   bool needs_samples_ = false;
-  std::vector<double> squares_;  // Squared steps.
-  double square_sum_ = 0;        // Sum of squares_, weighted by the squared query for dot.
+  std::vector<double> squared_steps_;  // Squared steps.
+  double square_sum_ = 0;  // Sum of squared_steps_, weighted by the squared query for dot.
   double step_sum_ = 0;
   double fourth_power_sum_ = 0;  // Sum of step^4.
   double widest_square_ = 0;

@@ -12,8 +12,8 @@ constexpr size_t kCountMax = size_t{1} << 31;
 
 StatusOr<std::vector<Hit>> SearchCursor::Next(size_t count) {
   while (pending_hits_.size() - next_ < count && !exhausted_) {
-    const size_t all = returned_labels_.size() + std::min(count, size_t{kCountMax});
-    VECTRON_RETURN_IF_ERROR(Deepen(std::max({all, 2 * depth_, kDepthMin})));
+    const size_t needed = returned_labels_.size() + std::min(count, size_t{kCountMax});
+    VECTRON_RETURN_IF_ERROR(Deepen(std::max({needed, 2 * depth_, kDepthMin})));
   }
   std::vector<Hit> hits;
   for (; hits.size() < count && next_ < pending_hits_.size(); ++next_) {
