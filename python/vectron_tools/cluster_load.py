@@ -45,9 +45,9 @@ class Load:
         self.nodes = nodes
         self.requests = []
         self.failures = []  # requests that returned an error or reached no node
-        self.incorrect = []
-        self.written = 0
-        self._make = {"write": make_write, "search": make_search}
+        self.incorrect = []  # messages from check_search
+        self.written = 0  # number of writes started
+        self._make_request = {"write": make_write, "search": make_search}
         self._check_search = check_search
         self._lock = threading.Lock()
         self._stop = threading.Event()
@@ -112,9 +112,9 @@ class Load:
             if kind == "write":
                 with self._lock:
                     self.written += 1
-                    arguments = self._make[kind](self.written - 1)
+                    arguments = self._make_request[kind](self.written - 1)
             else:
-                arguments = self._make[kind](rng)
+                arguments = self._make_request[kind](rng)
             begin = time.monotonic()
             while True:
                 if connection is None:

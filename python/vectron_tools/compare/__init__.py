@@ -1,5 +1,7 @@
 """Compares Vectron with Milvus, Weaviate and Qdrant; docs/comparison.md describes the method.
 
+A cell is one experiment on one system with one set of parameters.
+
 `plan` lists the cells to measure and `runner` measures them. For each cell a target (`targets`)
 deploys the system, and an experiment (`experiments`) sends load (`load`) through the system's
 driver (`drivers`). `results` stores the outcome and `report` presents it.

@@ -47,7 +47,7 @@ def _addresses(text):
     return text.split(",")
 
 
-def _add_list(parser, flag, choices, default, description):
+def _add_list_option(parser, flag, choices, default, description):
     def parse(text):
         names = set() if text == "none" else set(text.split(","))
         if not names <= set(choices):
@@ -63,7 +63,7 @@ def _add_list(parser, flag, choices, default, description):
     )
 
 
-def _add_per_system(parser, flag, convert, metavar, description, systems=SYSTEMS):
+def _add_per_system_option(parser, flag, convert, metavar, description, systems=SYSTEMS):
     def parse(text):
         system, _, value = text.partition("=")
         if system not in systems or not value:
@@ -83,11 +83,15 @@ def _parse_arguments():
     parser.add_argument("--time-limit", type=float, default=math.inf, metavar="MINUTES")
 
     group = parser.add_argument_group("selection")
-    _add_list(group, "--systems", SYSTEMS, SYSTEMS, "systems")
-    _add_list(group, "--experiments", plan.EXPERIMENTS, plan.EXPERIMENTS, "experiments")
-    _add_list(group, "--topologies", plan.TOPOLOGIES, plan.TOPOLOGIES, "topologies")
-    _add_list(group, "--grid", plan.TOPOLOGIES, None, "topologies with the whole ingestion grid")
-    _add_list(group, "--quantize", ("weaviate", "qdrant"), [], "peers that use 8-bit codes")
+    _add_list_option(group, "--systems", SYSTEMS, SYSTEMS, "systems")
+    _add_list_option(group, "--experiments", plan.EXPERIMENTS, plan.EXPERIMENTS, "experiments")
+    _add_list_option(group, "--topologies", plan.TOPOLOGIES, plan.TOPOLOGIES, "topologies")
+    _add_list_option(
+        group, "--grid", plan.TOPOLOGIES, None, "topologies with the whole ingestion grid"
+    )
+    _add_list_option(
+        group, "--quantize", ("weaviate", "qdrant"), [], "systems to run with 8-bit quantization"
+    )
 
     group = parser.add_argument_group("scale")
     group.add_argument("--profile", choices=plan.PROFILES, default="small")
@@ -97,7 +101,7 @@ def _parse_arguments():
         )
 
     group = parser.add_argument_group("servers")
-    _add_per_system(
+    _add_per_system_option(
         group,
         "--binary",
         _existing_path,
@@ -105,9 +109,13 @@ def _parse_arguments():
         "a server binary",
         ("vectron", "weaviate", "qdrant"),
     )
-    _add_per_system(group, "--address", _addresses, "HTTP[,GRPC]", "a running server's HOST:PORT")
-    _add_per_system(group, "--chart", _existing_path, "PATH", "a chart to use without downloading")
-    _add_per_system(group, "--set", str, "KEY=VALUE", "a Helm value for --kubernetes")
+    _add_per_system_option(
+        group, "--address", _addresses, "HTTP[,GRPC]", "a running server's HOST:PORT"
+    )
+    _add_per_system_option(
+        group, "--chart", _existing_path, "PATH", "a chart to use without downloading"
+    )
+    _add_per_system_option(group, "--set", str, "KEY=VALUE", "a Helm value for --kubernetes")
     group.add_argument("--kubernetes", metavar="CONTEXT", help="install the charts in this context")
     group.add_argument(
         "--tools",
@@ -118,7 +126,7 @@ def _parse_arguments():
     group.add_argument(
         "--no-isolation",
         action="store_true",
-        help="use the host's network, where peers listen on all interfaces unauthenticated",
+        help="use the host's network, where the other databases are exposed without authentication",
     )
 
     arguments = parser.parse_args()

@@ -11,20 +11,20 @@ from .util import run
 
 
 class PodKind(NamedTuple):
-    pattern: str  # of the pod's name
+    pattern: str  # regular expression for the pod's name
     roles: tuple
     ports: tuple  # HTTP, then gRPC
 
 
 @dataclass(frozen=True)
 class Chart:
-    """Values are given in the notation of `helm --set`."""
+    """A Helm chart and its values for each topology, in the notation of `helm --set`."""
 
     name: str
     pods: tuple
-    single: dict
+    single: dict  # values for a single node
     cluster: dict  # the fewest values that make the deployment highly available
-    measured: dict = field(default_factory=dict)  # added when the chart is installed
+    benchmark: dict = field(default_factory=dict)  # added when installing for a measurement
     faults: dict = field(default_factory=dict)  # added for the fault experiment
     required: dict = field(default_factory=dict)  # examples of values that a user must supply
     preparation: tuple = ()  # commands that precede the installation
@@ -53,14 +53,14 @@ class Chart:
 
     def values_for(self, cell):
         values = (
-            self.cluster | self.measured
+            self.cluster | self.benchmark
             if cell.topology == "cluster"
-            else self.measured | self.single
+            else self.benchmark | self.single
         )
         return values | (self.faults if cell.experiment == "faults" else {})
 
     def install_steps(self):
-        """Returns the commands that lead from an empty cluster to a highly available release."""
+        """Returns the commands that install a highly available release on an empty cluster."""
         source = (
             f"{self.name} --repo {self.repository}"
             if self.repository
@@ -84,7 +84,7 @@ CHARTS = {
         single={"combined.replicas": 1},
         cluster={},
         # The other charts set no memory limit, and use neither TLS nor authentication.
-        measured={f"{name}.resources.limits": "null" for name in ("combined", "worker", "gateway")}
+        benchmark={f"{name}.resources.limits": "null" for name in ("combined", "worker", "gateway")}
         | {"security.enabled": "false"},
         faults={"topology": "separate"},
         pods=(
@@ -114,7 +114,7 @@ CHARTS = {
             "pulsarv3.enabled": "false",
             "woodpecker.enabled": "true",
         },
-        measured={"queryNode.replicas": 3, "streamingNode.replicas": 3},
+        benchmark={"queryNode.replicas": 3, "streamingNode.replicas": 3},
         pods=(
             PodKind(r"milvus-(proxy|standalone)-.*", ("client",), (9091, 19530)),
             PodKind(r"milvus-etcd-\d+", ("control",), (2379,)),
@@ -128,7 +128,7 @@ CHARTS = {
         single={},
         cluster={"replicas": 3},
         # The default Services would expose an unauthenticated server through a load balancer.
-        measured={
+        benchmark={
             "env.AUTOSCHEMA_ENABLED": "false",
             "env.DISABLE_TELEMETRY": "true",
             "service.type": "ClusterIP",
@@ -142,7 +142,7 @@ CHARTS = {
         version="1.19.0",
         single={},
         cluster={"replicaCount": 3},
-        measured={"config.telemetry_disabled": "true"},
+        benchmark={"config.telemetry_disabled": "true"},
         pods=(PodKind(r"qdrant-\d+", ALL_ROLES, (6333,)),),
     ),
 }

@@ -28,7 +28,7 @@ class Dataset:
     def truth(self, size, query_count=None):
         """Returns the (q, K) ids of the nearest neighbours among the first `size` vectors.
 
-        `query_count` restricts them to the first queries.
+        If `query_count` is given, only the first `query_count` queries are used.
         """
         queries = self.queries[:query_count]
         if len(self.truth_by_size.get(size, ())) < len(queries):

@@ -33,7 +33,7 @@ class Load:
     Without `rate` the loop is closed: a client sends when its previous request completes. With
     it the loop is open: request i is scheduled at `start` + i / rate, and the time it waits for
     a free client counts as latency, which avoids coordinated omission (Tene, "How NOT to Measure
-    Latency"). A request that has waited `queue_timeout_s` fails unsent.
+    Latency"). A request that has waited `queue_timeout_s` fails without being sent.
 
     A RequestError from `send` is recorded in its sample. Any other exception stops the load and
     is raised when the context closes.

@@ -1,4 +1,4 @@
-"""Which cells a run measures, and in which order."""
+"""Selects and orders the cells (experiment, system and parameters) that a run measures."""
 
 import itertools
 from dataclasses import dataclass, field, replace
@@ -6,7 +6,7 @@ from dataclasses import dataclass, field, replace
 EXPERIMENTS = ("ingestion", "search", "faults", "operations")
 TOPOLOGIES = ("single", "cluster")
 FAULTS = ("control", "data")
-REFERENCE = (8, 1000)  # clients and batch size of the load that precedes a search
+REFERENCE_LOAD = (8, 1000)  # clients and batch size of the load that precedes a search
 GRID = tuple(itertools.product((1, 8, 32), (100, 1000, 5000)))
 
 
@@ -28,8 +28,8 @@ class Profile:
     cluster_rate_seconds: float = _option(2, "duration of each fixed-rate search run on a cluster")
     repetitions: int = _option(2, "repetitions of each fault")
     fault_rate: int = _option(10, "writes, searches and reads per second each, during faults")
-    stable_seconds: float = _option(3, "time without disruption that ends a fault's observation")
-    outage_seconds: float = _option(60, "longest observation of a fault, and of healing")
+    stable_seconds: float = _option(3, "seconds without disruption that count as recovered")
+    outage_seconds: float = _option(60, "timeout for recovery from a fault and for the restart")
     cell_timeout: float = _option(300, "seconds after which a cell fails")
 
 
@@ -69,8 +69,8 @@ class Cell:
     system: str
     topology: str = "cluster"
     size: int = 0
-    clients: int = REFERENCE[0]
-    batch: int = REFERENCE[1]
+    clients: int = REFERENCE_LOAD[0]
+    batch: int = REFERENCE_LOAD[1]
     fault: str = "none"
     repetition: int = 1
 
@@ -89,8 +89,8 @@ class Cell:
 def plan(profile, vector_count, systems, experiments, topologies, grid_topologies):
     """Returns groups of cells; the cells of a group share one deployment.
 
-    Systems take turns group by group, so drift in the machine's speed affects them alike. The
-    headline figures come first, so a run that is cut short is still useful.
+    The systems' groups are interleaved, so drift in the machine's speed affects them equally. The
+    most important cells come first, so an interrupted run is still useful.
     """
 
     def groups_of(system):
@@ -106,8 +106,8 @@ def plan(profile, vector_count, systems, experiments, topologies, grid_topologie
             for fault in FAULTS
         ]
         cluster = [cell(name, "cluster", profile.cluster_size) for name in ("ingestion", "search")]
-        # Loading takes minutes, so faults reuse the searched cluster where they can. Vectron's
-        # faults need a cluster with separate roles.
+        # Loading takes minutes, so the fault cells reuse the search experiment's cluster if
+        # possible. Vectron's fault cells need their own cluster, with separate roles.
         if system != "vectron" and baseline.size == cluster[0].size:
             yield from (cluster + faults, [])
         else:

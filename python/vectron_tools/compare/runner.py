@@ -152,7 +152,7 @@ class Runner:
         )
         driver = drivers.find(cell.system)(self._deployment.nodes("client"), options)
         self._cleanup.callback(driver.close)
-        wait_for("all nodes to join", driver.is_formed)
+        wait_for("all nodes to join", driver.is_cluster_formed)
         driver.create_collection()
         if self._deployment.outlives_run:
             self._cleanup.callback(driver.drop_collection)

@@ -41,9 +41,9 @@ class Options:
 
 
 class Driver(abc.ABC):
-    """Sends requests to its nodes in rotation, without retries; failures raise RequestError.
+    """Sends requests to its nodes round-robin, without retries; failures raise RequestError.
 
-    Encoding is separate from sending so that it can precede a measurement. Methods with a
+    Encoding is separate from sending so that it can be excluded from timing. Methods with a
     timeout parameter and the encoders are thread-safe. Vectors are float32 arrays.
     """
 
@@ -89,7 +89,7 @@ class Driver(abc.ABC):
         """Returns the version, index, consistency, durability and replicas for the report."""
 
     @abc.abstractmethod
-    def is_formed(self):
+    def is_cluster_formed(self):
         """Returns whether enough nodes have joined to create the collection."""
 
     @abc.abstractmethod
@@ -109,7 +109,7 @@ class Driver(abc.ABC):
         """Returns once the whole batch is acknowledged."""
 
     def finish_load(self):
-        """Does what the system requires after a bulk load. It counts as indexing time."""
+        """Runs any steps required after a bulk load. Their duration counts as indexing time."""
 
     @abc.abstractmethod
     def is_indexed(self):
@@ -123,7 +123,7 @@ class Driver(abc.ABC):
         """Returns the exact number of stored vectors."""
 
     def set_ef(self, ef):
-        """Sets the HNSW search breadth for requests encoded afterwards; None is the default."""
+        """Sets HNSW ef for requests encoded afterwards. None selects the server's default."""
         self.ef = ef
 
     @abc.abstractmethod
@@ -132,7 +132,7 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def search(self, request, timeout_s):
-        """Returns a response for `result_ids`."""
+        """Sends an encoded search and returns the raw response, which `result_ids` decodes."""
 
     @abc.abstractmethod
     def result_ids(self, response):
@@ -140,7 +140,7 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def existing(self, ids, timeout_s):
-        """Returns the set of those `ids` that a strong or quorum read finds."""
+        """Returns the subset of `ids` that exist, using a strongly consistent or quorum read."""
 
     @abc.abstractmethod
     def change_schema(self, text, timeout_s):
@@ -148,7 +148,7 @@ class Driver(abc.ABC):
 
     @abc.abstractmethod
     def is_healthy(self):
-        """Returns whether every replica serves, so that any one process may be killed."""
+        """Returns whether every replica is serving, so that any one process may be killed."""
 
     @abc.abstractmethod
     def is_control_leader(self, node):
@@ -158,5 +158,5 @@ class Driver(abc.ABC):
         """Removes a killed node from service discovery, if that speeds up its restart."""
 
     def busiest(self, nodes):
-        """Returns the data node whose loss matters most."""
+        """Returns the data node whose failure has the most impact. Defaults to the last node."""
         return nodes[-1]

@@ -1,4 +1,4 @@
-"""Milvus through the protobufs of pymilvus."""
+"""Milvus driver. Uses gRPC with the protobuf messages of pymilvus."""
 
 import base64
 import json
@@ -15,7 +15,7 @@ _SERVICE = milvus_pb2.DESCRIPTOR.services_by_name["MilvusService"]
 _HNSW = {"M": 16, "efConstruction": 200}
 
 
-def _pairs(**values):
+def _key_value_pairs(**values):
     return [{"key": key, "value": str(value)} for key, value in values.items()]
 
 
@@ -51,7 +51,7 @@ class MilvusDriver(Driver):
             "replicas": self.options.replicas,
         }
 
-    def is_formed(self):
+    def is_cluster_formed(self):
         return self._call("CheckHealth").isHealthy
 
     def create_collection(self):
@@ -62,7 +62,7 @@ class MilvusDriver(Driver):
                 {
                     "name": "vector",
                     "data_type": "FloatVector",
-                    "type_params": _pairs(dim=self.options.dimension),
+                    "type_params": _key_value_pairs(dim=self.options.dimension),
                 },
             ],
         )
@@ -96,12 +96,12 @@ class MilvusDriver(Driver):
             "flush_ts": flush.coll_flush_ts[self.collection],
         }
         wait_for("the flush", lambda: self._call("GetFlushState", **state).flushed, math.inf)
-        parameters = _pairs(index_type="HNSW", metric_type="L2", params=json.dumps(_HNSW))
+        parameters = _key_value_pairs(index_type="HNSW", metric_type="L2", params=json.dumps(_HNSW))
         self._call("CreateIndex", field_name="vector", extra_params=parameters)
-        wait_for("the index", lambda: self._index().state == common_pb2.Finished, math.inf)
+        wait_for("the index", lambda: self._describe_index().state == common_pb2.Finished, math.inf)
         self._call("LoadCollection", replica_number=self.options.replicas)
 
-    def _index(self):
+    def _describe_index(self):
         return self._call("DescribeIndex").index_descriptions[0]
 
     def is_indexed(self):
@@ -110,7 +110,7 @@ class MilvusDriver(Driver):
     def optimize(self):
         """Merges segments now; Milvus would otherwise merge and re-index them during searches."""
         wait_for("automatic compaction", self._is_settled, math.inf)
-        if len(self._segments("GetPersistentSegmentInfo")) <= self.options.replicas:
+        if len(self._segment_ids("GetPersistentSegmentInfo")) <= self.options.replicas:
             return  # one segment per shard
         collection_id = self._call("DescribeCollection").collectionID
         job = self._call("ManualCompaction", collectionID=collection_id).compactionID
@@ -120,14 +120,14 @@ class MilvusDriver(Driver):
 
         wait_for("compaction", lambda: is_compacted() and self._is_settled(), math.inf)
 
-    def _segments(self, method):
+    def _segment_ids(self, method):
         return {segment.segmentID for segment in self._call(method).infos}
 
     def _is_settled(self):
         """Returns whether the query nodes serve exactly the stored segments, all indexed."""
-        stored = self._segments("GetPersistentSegmentInfo")
-        served = self._segments("GetQuerySegmentInfo")
-        return stored == served and not self._index().pending_index_rows
+        stored = self._segment_ids("GetPersistentSegmentInfo")
+        served = self._segment_ids("GetQuerySegmentInfo")
+        return stored == served and not self._describe_index().pending_index_rows
 
     def _query(self, expression, field, timeout_s):
         response = self._call(
@@ -147,7 +147,9 @@ class MilvusDriver(Driver):
             placeholder_group=group.SerializeToString(),
             dsl_type="BoolExprV1",
             nq=1,
-            search_params=_pairs(anns_field="vector", topk=K, metric_type="L2", params=parameters),
+            search_params=_key_value_pairs(
+                anns_field="vector", topk=K, metric_type="L2", params=parameters
+            ),
             use_default_consistency=True,
         ).SerializeToString()
 
@@ -161,12 +163,12 @@ class MilvusDriver(Driver):
         return set(self._query(f"id in {list(ids)}", "id", timeout_s))
 
     def change_schema(self, text, timeout_s):
-        self._call("AlterCollection", timeout_s, properties=_pairs(probe=text))
+        self._call("AlterCollection", timeout_s, properties=_key_value_pairs(probe=text))
 
     def is_healthy(self):
         replicas = self._call("GetReplicas", with_shard_nodes=True).replicas
         leaders = sum(len(replica.shard_replicas) for replica in replicas)
-        return leaders == self.options.replicas**2 and self.is_formed()
+        return leaders == self.options.replicas**2 and self.is_cluster_formed()
 
     def deregister(self, node, control_nodes):
         """Deletes a killed query node's session, which would block its replacement for 30 s."""

@@ -1,4 +1,4 @@
-"""Qdrant through REST, the default transport of its Python client."""
+"""Qdrant driver. Uses REST, the default transport of its Python client."""
 
 import json
 
@@ -22,7 +22,7 @@ class QdrantDriver(Driver):
             "replicas": self.options.replicas,
         }
 
-    def is_formed(self):
+    def is_cluster_formed(self):
         return (
             self.options.replicas == 1
             or len(self.rest("GET", "/cluster")["result"].get("peers", ())) >= self.options.replicas

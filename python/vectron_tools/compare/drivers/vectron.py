@@ -1,4 +1,4 @@
-"""Vectron through its native gRPC interface."""
+"""Vectron driver. Uses the native gRPC API."""
 
 import collections
 import functools
@@ -59,7 +59,7 @@ class VectronDriver(Driver):
             "replicas": self.options.replicas,
         }
 
-    def is_formed(self):
+    def is_cluster_formed(self):
         worker = _service().file.enum_types_by_name["Role"].values_by_name["ROLE_WORKER"].number
         nodes = self._call("ClusterStatus").workers
         return sum(node.alive and worker in node.roles for node in nodes) >= self.options.replicas
@@ -90,15 +90,15 @@ class VectronDriver(Driver):
         info = self._call("GetCollection", name=self.collection)
         if info.stats.unindexed_vector_count or self.options.replicas == 1:
             return not info.stats.unindexed_vector_count
-        # Those statistics cover one replica per shard. Heartbeats report on all of them.
+        # Collection statistics cover one replica per shard. ClusterStatus covers all replicas.
         shards = {shard.id for shard in info.collection.shards}
-        linked = sum(
+        indexed_count = sum(
             replica.stats.indexed_vector_count
             for node in self._call("ClusterStatus").workers
             for replica in node.replicas
             if replica.shard_id in shards
         )
-        return linked >= info.stats.point_count * self.options.replicas
+        return indexed_count >= info.stats.point_count * self.options.replicas
 
     def count(self):
         return self._call("Count", collection=self.collection).count

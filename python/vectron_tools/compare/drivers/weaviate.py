@@ -1,4 +1,4 @@
-"""Weaviate through the protobufs of weaviate-client, and REST where that client uses REST."""
+"""Weaviate driver. Uses the protobufs of weaviate-client, and REST where that client does."""
 
 import json
 import uuid
@@ -30,7 +30,7 @@ class WeaviateDriver(Driver):
             "replicas": self.options.replicas,
         }
 
-    def is_formed(self):
+    def is_cluster_formed(self):
         cluster = self.rest("GET", "/v1/cluster/statistics", timeout_s=5)
         ready = [node for node in cluster["statistics"] if node.get("ready")]
         return cluster["synchronized"] and len(ready) >= self.options.replicas
@@ -85,7 +85,7 @@ class WeaviateDriver(Driver):
         return aggregate_pb2.AggregateReply.FromString(response).single_result.objects_count
 
     def set_ef(self, ef):
-        """In Weaviate ef belongs to the collection; -1 selects the default, dynamic ef."""
+        """In Weaviate ef is a collection setting; -1 selects the default, dynamic ef."""
         self._definition["vectorIndexConfig"]["ef"] = ef or -1
         self.rest("PUT", f"/v1/schema/{self.collection}", self._definition)
         wait_for("all nodes to apply the new ef", self.is_healthy)
@@ -137,7 +137,7 @@ class WeaviateDriver(Driver):
         )
 
     def is_healthy(self):
-        return self.is_formed() and self.is_indexed()
+        return self.is_cluster_formed() and self.is_indexed()
 
     def is_control_leader(self, node):
         members = json.loads(http("GET", node.http, "/v1/cluster/statistics"))["statistics"]

@@ -13,7 +13,7 @@ from ..util import wait_for
 KINDS = ("write", "search", "read", "schema")
 _SCHEMA_RATE_MAX = 2  # requests per second
 REQUEST_TIMEOUT_S = 2
-_WRITE_BATCH = 20  # misses one of three shards with probability below 0.001
+_WRITE_BATCH = 20  # large enough to touch all three shards with probability above 0.999
 _IDS_PER_CELL = 10**7
 _KILL_AT_S = 0.98  # 20 ms before a request of every kind is due
 _REPAIR_TIMEOUT_S = 30
@@ -32,10 +32,10 @@ def disrupted(samples, fault_time):
 
 
 def recovery_s(samples, fault_time, stable_s):
-    """Returns the time from the fault to the first success that no disrupted request follows.
+    """Returns the time from the fault to the first success after the last disrupted request.
 
-    Only requests scheduled after the fault count as evidence. Returns None unless they have
-    been undisrupted for `stable_s`.
+    Only requests scheduled after the fault count as successes. Returns None until there has been
+    no disruption for `stable_s`.
     """
     since = max([fault_time] + [s.scheduled for s in disrupted(samples, fault_time)])
     successes = [s for s in samples if s.scheduled > since]
@@ -79,9 +79,9 @@ class Workload:
         self._schema_driver.change_schema(str(self._first_id + index), REQUEST_TIMEOUT_S)
 
     def count_lost(self, repair_timeout_s=_REPAIR_TIMEOUT_S):
-        """Returns how many acknowledged ids are still missing after time for replica repair.
+        """Returns how many acknowledged ids are still missing after `repair_timeout_s`.
 
-        Returns None if they cannot be read.
+        The timeout gives replicas time to catch up. Returns None if the reads keep failing.
         """
         missing = set(self.acknowledged)
         deadline = time.monotonic() + repair_timeout_s
@@ -106,7 +106,7 @@ def _choose_victim(deployment, driver, fault):
     return driver.busiest([node for node in deployment.nodes("data") if node != leader])
 
 
-def _observe(deployment, workload, victim, profile):
+def _run_with_fault(deployment, workload, victim, profile):
     """Runs the load, kills `victim` (if any), and returns (samples by kind, time of the kill)."""
     rates = dict.fromkeys(KINDS, profile.fault_rate)
     rates["schema"] = min(profile.fault_rate, _SCHEMA_RATE_MAX)
@@ -150,7 +150,7 @@ def _summarize(samples, fault_time, stable_s):
 
 
 def _heal(deployment, driver, victim, timeout_s):
-    """Returns whether the cluster became healthy again. Not healing is a result, not an error."""
+    """Restarts `victim` and returns whether the cluster became healthy again in time."""
     try:
         driver.deregister(victim, deployment.nodes("control"))
         deployment.restart(victim, timeout_s)
@@ -169,7 +169,7 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
     victim = None
     if cell.fault != "none":
         victim = wait_for("a leader", lambda: _choose_victim(deployment, driver, cell.fault))
-    # One surviving endpoint: the client's own failover is not under test.
+    # Connect to a single surviving node, because client-side failover is not under test.
     endpoint = next(node for node in deployment.nodes("client") if node != victim)
     driver.connect([endpoint])
     schema_driver.connect([endpoint])
@@ -178,7 +178,7 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
     workload = Workload(driver, schema_driver, data, cell.size + number * _IDS_PER_CELL)
     wait_for("a first read", lambda: driver.existing([0], REQUEST_TIMEOUT_S))
     with Usage(deployment.pids()) as usage:
-        samples, fault_time = _observe(deployment, workload, victim, profile)
+        samples, fault_time = _run_with_fault(deployment, workload, victim, profile)
     if not workload.acknowledged:
         raise CompareError(f"no write was acknowledged: {samples['write'][0].error}")
     healed = not victim or _heal(deployment, driver, victim, profile.outage_seconds)

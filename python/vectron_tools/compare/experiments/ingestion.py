@@ -1,4 +1,4 @@
-"""Experiment 1: bulk loading, to the last acknowledgement and to a complete index."""
+"""Experiment 1: bulk load time, until the last acknowledgement and until indexing ends."""
 
 import math
 import time
@@ -32,7 +32,7 @@ def measure(deployment, driver, data, cell):
         raise CompareError(f"a batch failed {_ATTEMPTS_MAX} times: {last_error}")
 
     with Usage(deployment.pids(), memory=True) as usage:
-        with Usage([]) as sending:
+        with Usage([]) as generator_usage:
             samples = Load(send, cell.clients, len(requests)).run("ingestion")
         driver.finish_load()
         wait_for("the index", driver.is_indexed, math.inf)
@@ -46,5 +46,5 @@ def measure(deployment, driver, data, cell):
         "retries": sum(sample.response for sample in samples),
         "disk_bytes": deployment.disk_bytes(),
         **usage.result,
-        "generator_limited": sending.result["generator_limited"],
+        "generator_limited": generator_usage.result["generator_limited"],
     }

@@ -13,7 +13,7 @@ def count_values(values):
 
 
 def count_manifests(rendered):
-    """Counts what the output of `helm template` keeps running. Hooks and Jobs are left out.
+    """Counts the long-lived resources in the output of `helm template`, without hooks and Jobs.
 
     An external dependency is a subchart that runs pods.
     """

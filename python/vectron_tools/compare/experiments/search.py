@@ -39,7 +39,7 @@ def measure(deployment, driver, data, cell, profile):
         query_count, seconds = profile.cluster_queries, profile.cluster_rate_seconds
     truth = [set(row) for row in data.truth(cell.size, query_count).tolist()]
     total = len(truth)
-    sample = min(total, _SAMPLE_QUERIES)
+    sample_count = min(total, _SAMPLE_QUERIES)
 
     @functools.lru_cache(maxsize=1)
     def prepare(ef):
@@ -56,14 +56,14 @@ def measure(deployment, driver, data, cell, profile):
         )
         with Usage(deployment.pids()) as usage:
             samples = load.run(f"search, ef {ef or 'default'}")
-        found = [
+        hit_counts = [
             len(truth[s.index % len(truth)].intersection(driver.result_ids(s.response)))
             for s in samples
             if not s.error
         ]
-        if not found:
+        if not hit_counts:
             raise CompareError(f"every search failed: {samples[0].error}")
-        result = {"ef": ef, "rate": rate, "recall": sum(found) / (K * len(found))}
+        result = {"ef": ef, "rate": rate, "recall": sum(hit_counts) / (K * len(hit_counts))}
         result |= summarize(samples) | usage.result
         if result["p99_ms"] and result["send_lag_p99_ms"] > result["p99_ms"] / 2:
             result["generator_limited"] = True
@@ -78,9 +78,9 @@ def measure(deployment, driver, data, cell, profile):
         passes = math.ceil(min(5, seconds / 10) / one_pass(ef, count)["seconds"])
         return one_pass(ef, count) if passes == 1 else run(ef, passes * count)
 
-    def matched_ef(target):
-        """Estimates ef from the sample, then raises it until all queries reach `target`."""
-        ef = smallest_ef(lambda ef: one_pass(ef, sample)["recall"], target)
+    def ef_for_recall(target):
+        """Estimates ef from the sample_count, then raises it until all queries reach `target`."""
+        ef = smallest_ef(lambda ef: one_pass(ef, sample_count)["recall"], target)
         while ef and throughput(ef)["recall"] < target:
             ef = ef + ef // 10 if ef < _EF_MAX else None
         return ef
@@ -90,11 +90,11 @@ def measure(deployment, driver, data, cell, profile):
         return run(ef, min(_REQUESTS_MAX, math.ceil(rate * seconds)), rate)
 
     driver.optimize()
-    run(None, sample)  # warm-up
-    curve = [throughput(ef, sample) for ef in _CURVE_EFS]
+    run(None, sample_count)  # warm-up
+    curve = [throughput(ef, sample_count) for ef in _CURVE_EFS]
     efs, unreached = {"default": None}, []
     for target in RECALL_TARGETS:
-        if ef := matched_ef(target):
+        if ef := ef_for_recall(target):
             efs[str(target)] = ef
         else:
             unreached.append(target)

@@ -56,7 +56,7 @@ def fault(cell):
 
 
 def recovery_s(cell, *kinds):
-    """Returns when the last of these kinds of request recovered; infinity if one never did."""
+    """Returns the longest recovery time among request `kinds`; infinity if one never recovered."""
     times = [cell["result"]["kinds"][kind]["recovery_s"] for kind in kinds]
     return math.inf if None in times else max(times)
 

@@ -4,7 +4,7 @@ import math
 import statistics
 from dataclasses import dataclass
 
-from ..plan import REFERENCE
+from ..plan import REFERENCE_LOAD
 from .cells import fault, group_by, load, measured, recovery_s, scale, system
 
 
@@ -13,8 +13,8 @@ class Metric:
     title: str
     system: str
     value: float
-    runs: list  # the results that it derives from
-    headline: str | None = None  # the row of the summary that it can fill
+    runs: list  # the results that `value` was computed from
+    headline: str | None = None  # key of the summary table row that may show this metric
     higher_is_better: bool = False
 
 
@@ -32,7 +32,7 @@ def vectron_loses(group):
 def _ingestion(document):
     for cell in measured(document, "ingestion"):
         run = cell["result"]
-        reference = (cell["clients"], cell["batch"]) == REFERENCE
+        reference = (cell["clients"], cell["batch"]) == REFERENCE_LOAD
         figures = [
             ("Last acknowledgement, s", "acknowledged_s", 1),
             ("Loaded and indexed, s", "indexed_s", 1),
@@ -99,7 +99,7 @@ def _faults(document):
             yield Metric(
                 f"{prefix}: {field.replace('_', ' ')} ({scale(cell)})",
                 system(cell),
-                # Writes that could not be read back in time do not count as safe.
+                # None means that the writes could not be read back, which ranks worst.
                 sum(math.inf if run[field] is None else run[field] for run in runs),
                 runs,
             )
