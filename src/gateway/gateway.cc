@@ -79,9 +79,9 @@ class GatewayImpl final : public Gateway {
     return Reply<T>(&core_.metrics(), operation, std::move(done));
   }
 
-  // Gives a read its budget, and returns a callback that charges the report to it. A read that
-  // already has a budget is part of a query, which continues on a compute thread rather than on
-  // the network thread that delivers the response.
+  // Creates the read's work and memory budget, and returns a callback that charges the report's
+  // memory to that budget. A read that already has a budget is part of a query, which continues on
+  // a compute thread rather than on the network thread that delivers the response.
   template <typename Report>
   Callback<Report> WithBudget(std::string_view collection, RequestOptions* options,
                               Callback<Report> done) {
@@ -99,14 +99,14 @@ class GatewayImpl final : public Gateway {
     };
   }
 
-  Deadline WithDefault(Deadline deadline, milliseconds timeout) const {
+  Deadline DeadlineOrDefault(Deadline deadline, milliseconds timeout) const {
     return deadline == kNoDeadline ? core_.clock().Now() + timeout : deadline;
   }
   Deadline ReadDeadline(Deadline deadline) const {
-    return WithDefault(deadline, core_.options().read_timeout);
+    return DeadlineOrDefault(deadline, core_.options().read_timeout);
   }
   Deadline WriteDeadline(Deadline deadline) const {
-    return WithDefault(deadline, core_.options().write_timeout);
+    return DeadlineOrDefault(deadline, core_.options().write_timeout);
   }
 
   // Refreshes the cached map after a metadata change, so that later requests to this gateway see
@@ -124,7 +124,7 @@ class GatewayImpl final : public Gateway {
   }
 
   void Describe(const std::string& name, RequestOptions options, Reply<CollectionReport> reply);
-  void SendChange(cluster::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
+  void SendClusterChange(cluster::ClusterChange change, Deadline deadline, Reply<uint64_t> reply);
   void SetPayloadIndex(cluster::SetPayloadIndex change, Deadline deadline, Reply<uint64_t> reply);
 
   // Looks up the collection in the request's snapshot, which may not be confirmed yet.
@@ -158,8 +158,8 @@ class GatewayImpl final : public Gateway {
     if (map == nullptr)
       return MakeError(Reason::kUnavailable, "the cluster version is not known yet");
     if (!IsEnabled(feature::kTuningHints, map->cluster_version)) hints.clear();
-    for (const Feature& each : used) {
-      VECTRON_RETURN_IF_ERROR(RequireFeature(each, map->cluster_version));
+    for (const Feature& used_feature : used) {
+      VECTRON_RETURN_IF_ERROR(RequireFeature(used_feature, map->cluster_version));
     }
     return OkStatus();
   }
@@ -245,7 +245,7 @@ void GatewayImpl::ChangeCluster(cluster::ClusterChange change, Deadline deadline
   if (!status.ok()) return reply(std::move(status));
   deadline = WriteDeadline(deadline);
   if (index != nullptr) return SetPayloadIndex(std::move(*index), deadline, std::move(reply));
-  SendChange(std::move(change), deadline, std::move(reply));
+  SendClusterChange(std::move(change), deadline, std::move(reply));
 }
 
 // Resolves aliases and enforces strict mode here, because placement does neither.
@@ -261,13 +261,13 @@ void GatewayImpl::SetPayloadIndex(cluster::SetPayloadIndex change, Deadline dead
     });
     if (!allowed.ok()) return reply(allowed);
     change.collection = view->config.name;
-    SendChange(std::move(change), deadline, std::move(reply));
+    SendClusterChange(std::move(change), deadline, std::move(reply));
   };
   ReadCurrentMap(&core_, deadline, std::move(send));
 }
 
-void GatewayImpl::SendChange(cluster::ClusterChange change, Deadline deadline,
-                             Reply<uint64_t> reply) {
+void GatewayImpl::SendClusterChange(cluster::ClusterChange change, Deadline deadline,
+                                    Reply<uint64_t> reply) {
   core_.placement().ChangeCluster(
       std::move(change), deadline,
       [this, deadline, reply = std::move(reply)](StatusOr<uint64_t> version) mutable {
@@ -334,9 +334,9 @@ void GatewayImpl::Describe(const std::string& name, RequestOptions options,
 void GatewayImpl::FindCollection(std::string name, RequestOptions options,
                                  Callback<cluster::CollectionInfo> done) {
   auto reply = WithMetrics(Operation::kFindCollection, std::move(done));
-  auto find = [this, name = std::move(name)](const RequestOptions& in,
+  auto find = [this, name = std::move(name)](const RequestOptions& attempt_options,
                                              Callback<cluster::CollectionInfo> finish) {
-    const StatusOr<CollectionView> view = Resolve(name, in);
+    const StatusOr<CollectionView> view = Resolve(name, attempt_options);
     view.ok() ? finish(*view->info) : finish(view.status());
   };
   if (options.catalog != nullptr) return find(options, std::move(reply));
@@ -355,7 +355,8 @@ void GatewayImpl::Write(std::string collection, WriteOp op, RequestOptions optio
   WriteOperation write(std::move(collection), std::move(op), std::move(options),
                        WithMetrics(Operation::kWrite, std::move(done)));
   if (!needs_count) return RunOperation(&core_, std::move(write));
-  // The write enforces the limit, after it is authorized. If the count fails, so will the write.
+  // Count the stored points first. The write checks the count against the size limit, but only
+  // after it is authorized. A failed count is ignored here, because the write will fail too.
   std::string name = write.collection;
   auto run = [this, write = std::move(write)](const StatusOr<CollectionReport>& report) mutable {
     if (report.ok()) write.set_stored_point_count(report->stats.point_count);
@@ -515,7 +516,7 @@ void GatewayImpl::ClusterStatus(Deadline deadline, Callback<cluster::ClusterStat
 
 void GatewayImpl::CompactShard(std::string collection, ShardId shard, RequestOptions options,
                                Callback<CompactReport> done) {
-  const Deadline end = WithDefault(options.deadline, core_.options().verify_timeout);
+  const Deadline end = DeadlineOrDefault(options.deadline, core_.options().verify_timeout);
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
   RunOperation(&core_, MarkOperation(std::move(collection), shard, end, std::move(options),
                                      WithMetrics(Operation::kCompactShard, std::move(done))));
@@ -523,8 +524,9 @@ void GatewayImpl::CompactShard(std::string collection, ShardId shard, RequestOpt
 
 void GatewayImpl::VerifyShard(std::string collection, ShardId shard, RequestOptions options,
                               Callback<VerifyReport> done) {
-  const Deadline end = WithDefault(options.deadline, core_.options().verify_timeout);
-  // Only the read phase is slow. The log mark before it gets the normal write timeout.
+  const Deadline end = DeadlineOrDefault(options.deadline, core_.options().verify_timeout);
+  // Only hashing the data is slow. Committing the marker entry before that gets the normal write
+  // timeout.
   options.deadline = std::min(end, WriteDeadline(kNoDeadline));
   RunOperation(&core_, MarkOperation(std::move(collection), shard, end, std::move(options),
                                      WithMetrics(Operation::kVerifyShard, std::move(done))));

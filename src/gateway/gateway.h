@@ -50,11 +50,11 @@ struct RequestOptions {
   Consistency consistency = Consistency::kLinearizable;
   SessionToken session;        // Used with Consistency::kSession.
   bool allow_partial = false;  // Searches only: skip shards that do not respond.
-  // Reads only. The calling thread has other requests to serve, so the work must run on another
-  // thread.
+  // Reads only. If true, the work must not run inline, because the calling thread has other
+  // requests to serve.
   bool must_offload = false;
   // Writes only. The client's exactly-once session, which lets it keep retrying after the gateway
-  // has stopped retrying. If the session id is 0, the gateway uses its own.
+  // has stopped retrying. If the session id is 0, the gateway uses one of its own sessions.
   WriteSession write_session;
   // Writes by id only. If not null, points that were modified or deleted after these versions are
   // skipped.
@@ -64,13 +64,14 @@ struct RequestOptions {
   // except for the filter of a write by filter.
   enum class Origin : uint8_t { kClient, kFilteredWrite, kQuery };
   Origin origin = Origin::kClient;
-  // Set by the gateway. All reads that make up a query share it.
+  // The request's work and memory limits. Set by the gateway and shared by all reads that make up a
+  // query.
   std::shared_ptr<Budget> budget = nullptr;
   // The metadata shared by all stages of one client request. If null, the request creates its own.
   std::shared_ptr<CatalogSnapshot> catalog = nullptr;
-  std::shared_ptr<CollectionGuard> guard = nullptr;  // Null admits every collection.
-  // If not null, a query sends its stages to this wrapper of the gateway, which may restrict them.
-  // Must remain valid until the callback runs.
+  std::shared_ptr<CollectionGuard> guard = nullptr;  // Null allows every collection.
+  // If not null, a query sends its stages to this wrapper of the gateway, which may apply access
+  // restrictions to them. Must remain valid until the callback runs.
   Gateway* stage_gateway = nullptr;
   // Reads return cosine vectors with unit length, as Qdrant does, instead of as they were written.
   bool normalize_cosine = false;
@@ -111,6 +112,7 @@ struct SearchReport {
   ReportMemory memory = nullptr;
 };
 
+// The result of a distance matrix query.
 struct Matrix {
   std::vector<PointId> ids;                        // The sampled points, sorted.
   std::vector<std::vector<ScoredRecord>> nearest;  // The neighbors of each id, excluding itself.
@@ -176,7 +178,7 @@ struct CompactReport {
   LogIndex index;
   struct Replica {
     cluster::ShardReplica info;
-    StatusOr<cluster::CompactResult> result;  // On error, it may still hold deleted data.
+    StatusOr<cluster::CompactResult> result;  // On error, deleted data may remain on disk.
   };
   std::vector<Replica> replicas;
 };
@@ -198,8 +200,8 @@ class Gateway {
   // The metadata is confirmed by placement, or by the collection's shards while placement is down.
   virtual void GetCollection(std::string name, Deadline deadline,
                              Callback<CollectionReport> done) = 0;
-  // Like GetCollection, but without shard statistics. If `options.catalog` is set, only reads that
-  // snapshot, and its owner must confirm it.
+  // Like GetCollection, but without shard statistics. If `options.catalog` is set, the result comes
+  // from that snapshot, and the caller must confirm that the snapshot is current.
   virtual void FindCollection(std::string name, RequestOptions options,
                               Callback<cluster::CollectionInfo> done) = 0;
 
@@ -278,8 +280,8 @@ struct GatewayOptions {
   uint64_t seed = 0;  // Seeds the write session ids. Use RandomSeed().
   Limits limits;
   std::shared_ptr<RequestMemoryPool> request_memory = nullptr;  // Null means no shared limit.
-  // If set, the status reports this id instead of the catalog's, which a copy of a cluster shares
-  // with the original.
+  // If set, ClusterStatus reports this id instead of the one in the catalog. A copy of a cluster
+  // has the same catalog id as the original.
   std::string cluster_id = {};
   // Default timeouts for requests without a deadline.
   std::chrono::milliseconds write_timeout{30'000};

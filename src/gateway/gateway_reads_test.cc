@@ -247,16 +247,16 @@ TEST_F(GatewayReadsTest, HitsAreNotFetchedFromRecreatedCollection) {
 TEST_F(GatewayReadsTest, PartialSearchSkipsShardThatFailsDuringFetch) {
   const cluster::CollectionInfo info = Create(Config(3));
   ASSERT_TRUE(Write(PointsOnLine(0, 100))->status.ok());
-  const ShardId removed_shard = info.shards.front().id;
+  const ShardId failed_shard = info.shards.front().id;
   cluster_.AfterRead(info.shards.back().id, [&] {
-    cluster_.Inject(removed_shard, {MakeError(Reason::kUnavailable, "gone")}, 100'000);
+    cluster_.Inject(failed_shard, {MakeError(Reason::kUnavailable, "gone")}, 100'000);
   });
   RequestOptions options;
   options.allow_partial = true;
   options.deadline = SystemClock().Now() + milliseconds(500);
   const auto found = Search({{.vector = {0, 1}, .k = 90}}, {.vectors = true}, options);
   ASSERT_TRUE(found.ok()) << found.status();
-  EXPECT_THAT(found->missing_shards, ElementsAre(removed_shard));
+  EXPECT_THAT(found->missing_shards, ElementsAre(failed_shard));
   EXPECT_GT(found->results[0].size(), 30u);
 }
 
@@ -323,7 +323,7 @@ TEST_F(GatewayReadsTest, ScrollRestartsAreBounded) {
   }
 }
 
-// Three replicas and a gateway that has none of them, so that its reads go to all three.
+// Each shard has three replicas, none on the gateway's node, so reads are spread over all three.
 class GatewayReplicasTest : public GatewayFixture {
  protected:
   void SetUp() override {
@@ -337,16 +337,16 @@ class GatewayReplicasTest : public GatewayFixture {
   }
 
   // Returns the shard that holds point 0.
-  ShardId ShardOfZero() {
+  ShardId ShardOfPointZero() {
     const std::vector<PointId> ids = cluster_.IdsOn(info_.shards[0].id);
     const bool is_first = std::find(ids.begin(), ids.end(), PointId(uint64_t{0})) != ids.end();
     return info_.shards[is_first ? 0 : 1].id;
   }
 
-  // Applies `op` during the next read of that shard, after its read index is taken, and only on the
-  // replica being read.
+  // Applies `op` during the next read of the shard that holds point 0, after its read index is
+  // taken, and only on the replica being read.
   void ApplyDuringNextRead(WriteOp op) {
-    const ShardId shard = ShardOfZero();
+    const ShardId shard = ShardOfPointZero();
     cluster_.BeforeRead(shard, [this, shard, op = std::move(op)](NodeId node) {
       cluster_.FreezeOtherReplicas(shard, node);
       ASSERT_TRUE(Write(op)->status.ok());
@@ -357,7 +357,7 @@ class GatewayReplicasTest : public GatewayFixture {
 };
 
 TEST_F(GatewayReplicasTest, FetchUsesTheReplicaThatWasRead) {
-  const size_t shard = ShardOfZero() == info_.shards[0].id ? 0 : 1;
+  const size_t shard = ShardOfPointZero() == info_.shards[0].id ? 0 : 1;
   for (int i = 0; i < 20; ++i) {
     const size_t before = cluster_.Reads().size();
     ASSERT_TRUE(i % 2 == 0 ? Search({{.vector = {0, 1}, .k = 1}}, {.payload = true}).ok()
@@ -373,7 +373,7 @@ TEST_F(GatewayReplicasTest, FetchIsAtLeastAsFreshAsSearch) {
   ASSERT_TRUE(Write(UpsertPoints{{MakePoint(0, {0.25f, 1})}})->status.ok());
   ApplyDuringNextRead(UpsertPoints{{MakePoint(0, {0.5f, 1})}});
   // The searched replica then fails, so the fetch goes to one that lacks the write.
-  const ShardId shard = ShardOfZero();
+  const ShardId shard = ShardOfPointZero();
   cluster_.AfterRead(shard,
                      [&] { cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "gone")}); });
   const auto found = Search({{.vector = {0, 1}, .k = 1}}, {.vectors = true});
@@ -384,9 +384,9 @@ TEST_F(GatewayReplicasTest, FetchIsAtLeastAsFreshAsSearch) {
 }
 
 TEST_F(GatewayReplicasTest, TokensCoverEverythingReturned) {
-  const ShardId shard = ShardOfZero();
+  const ShardId shard = ShardOfPointZero();
   // Point 0 is deleted during a read and must not reappear in later session reads.
-  const auto expect_gone = [&](const SessionToken& token) {
+  const auto expect_deleted_then_reinsert = [&](const SessionToken& token) {
     RequestOptions options{.consistency = Consistency::kSession, .session = token};
     for (int replica = 0; replica < 3; ++replica) {
       const auto records = Get(Ids(0, 1), {}, options);
@@ -399,19 +399,19 @@ TEST_F(GatewayReplicasTest, TokensCoverEverythingReturned) {
   const auto found = Search({{.vector = {0, 1}, .k = 1}});
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_EQ(found->results[0][0].record.id, PointId(uint64_t{1}));
-  expect_gone(found->token);
+  expect_deleted_then_reinsert(found->token);
 
   ApplyDuringNextRead(DeletePoints{Ids(0, 1)});
   const auto records = Get(Ids(0, 1));
   ASSERT_TRUE(records.ok()) << records.status();
   EXPECT_THAT(records->records, IsEmpty());
-  expect_gone(records->token);
+  expect_deleted_then_reinsert(records->token);
 
   ApplyDuringNextRead(DeletePoints{Ids(0, 1)});
   const auto page = Scroll({.limit = 1});
   ASSERT_TRUE(page.ok()) << page.status();
   EXPECT_EQ(page->records[0].id, PointId(uint64_t{1}));
-  expect_gone(page->token);
+  expect_deleted_then_reinsert(page->token);
 
   // Delete it after the page's ids are read but before its records are fetched.
   cluster_.AfterRead(shard, [&] {
@@ -423,11 +423,11 @@ TEST_F(GatewayReplicasTest, TokensCoverEverythingReturned) {
   const auto fetched = Scroll({.limit = 2}, {.payload = true});
   ASSERT_TRUE(fetched.ok()) << fetched.status();
   EXPECT_EQ(fetched->records[0].id, PointId(uint64_t{1}));
-  expect_gone(fetched->token);
+  expect_deleted_then_reinsert(fetched->token);
 }
 
-TEST_F(GatewayReplicasTest, ErrorOfTheLeaderIsReportedInsteadOfARedirect) {
-  const ShardId shard = ShardOfZero();
+TEST_F(GatewayReplicasTest, ReportsLeaderErrorInsteadOfRedirect) {
+  const ShardId shard = ShardOfPointZero();
   const Status redirect = NotLeader(GroupOf(shard), NodeId(1));
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "the disk is stalled")});
   cluster_.Inject(shard, {redirect}, 10'000);
@@ -439,7 +439,7 @@ TEST_F(GatewayReplicasTest, ErrorOfTheLeaderIsReportedInsteadOfARedirect) {
 }
 
 TEST_F(GatewayReplicasTest, CompactRetriesOnlyTheReplicaThatWasUnavailable) {
-  const ShardId shard = ShardOfZero();
+  const ShardId shard = ShardOfPointZero();
   cluster_.Inject(shard, {MakeError(Reason::kUnavailable, "reconnecting")});
   cluster_.Inject(shard, {Corruption("bad block")});
   const auto report = Await<CompactReport>(
@@ -452,11 +452,11 @@ TEST_F(GatewayReplicasTest, CompactRetriesOnlyTheReplicaThatWasUnavailable) {
 }
 
 TEST_F(GatewayReplicasTest, VerifyComparesReplicasAtOneLogIndex) {
-  const ShardId shard = ShardOfZero();
+  const ShardId shard = ShardOfPointZero();
   ASSERT_TRUE(Write(UpsertPoints{{MakePoint(0, {1, 1})}})->status.ok());
-  const auto verify = [&](ShardId spec) {
+  const auto verify = [&](ShardId shard_id) {
     return Await<VerifyReport>(
-        [&](auto done) { gateway_->VerifyShard(kName, spec, {}, std::move(done)); });
+        [&](auto done) { gateway_->VerifyShard(kName, shard_id, {}, std::move(done)); });
   };
   const auto equal = verify(shard);
   ASSERT_TRUE(equal.ok()) << equal.status();

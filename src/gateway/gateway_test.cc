@@ -170,7 +170,7 @@ TEST_F(GatewayTest, UnknownOutcomeSurvivesLaterError) {
   EXPECT_THAT(report->not_done, IsEmpty());
 }
 
-TEST_F(GatewayTest, ForgottenOutcomeIsNotRetried) {
+TEST_F(GatewayTest, DoesNotRetryAfterOutcomeForgottenError) {
   const ShardId shard = Create(Config(1)).shards[0].id;
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeUnknown, "lost"), true});
   cluster_.Inject(shard, {MakeError(Reason::kOutcomeForgotten, "its outcome is no longer kept")},
@@ -297,9 +297,9 @@ TEST_F(GatewayTest, RequestsDuringStartupReportProgress) {
 
   Create(Config(2));
   starting_gateway.Open(gateway_.get());
-  const auto done = Await<WriteReport>(
+  const auto report = Await<WriteReport>(
       [&](auto done) { starting_gateway.Write(kName, PointsOnLine(0, 3), {}, std::move(done)); });
-  EXPECT_TRUE(done->status.ok());
+  EXPECT_TRUE(report->status.ok());
   EXPECT_EQ(count()->count, 3u);
 }
 
@@ -465,7 +465,7 @@ TEST_F(GatewayTest, WritesGoToLeaderAndReadsAreSpread) {
   ASSERT_TRUE(Write(PointsOnLine(1, 1))->status.ok());
   EXPECT_THAT(cluster_.Writes(), SizeIs(3));  // The leader is now cached.
   GatewayOptions options = cluster_.OptionsFor(SystemClock());
-  options.node = NodeId(4);  // It has no replica.
+  options.node = NodeId(4);  // This node has no replica.
   gateway_ = MakeGateway(std::move(options));
   std::set<NodeId> readers;
   for (int i = 0; i < 60; ++i) ASSERT_TRUE(Search({{.vector = {1, 1}}}).ok());
