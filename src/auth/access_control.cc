@@ -33,7 +33,7 @@ std::string_view CredentialOf(const RequestHead& head) {
   return begin == std::string_view::npos ? std::string_view() : head.authorization.substr(begin);
 }
 
-Status UnknownKey() { return MakeError(Reason::kUnauthenticated, "invalid API key"); }
+Status InvalidApiKeyError() { return MakeError(Reason::kUnauthenticated, "invalid API key"); }
 
 }  // namespace
 
@@ -48,12 +48,13 @@ AccessControl::AccessControl(AccessControlOptions options)
       read_only_hash_(HashIfSet(options_.read_only_api_key)),
       requires_credentials_(!api_key_hash_.empty() || !read_only_hash_.empty()) {
   if (options_.metrics == nullptr) return;
-  denials_ = &prometheus::BuildCounter()
-                  .Name("vectron_access_denials_total")
-                  .Help("Requests rejected by authentication, authorization or a rate limit")
-                  .Register(*options_.metrics);
+  denial_counters_ =
+      &prometheus::BuildCounter()
+           .Name("vectron_access_denials_total")
+           .Help("Requests rejected by authentication, authorization or a rate limit")
+           .Register(*options_.metrics);
   for (const Reason reason : kDenialReasons) {
-    denials_->Add({{"reason", std::string(ReasonName(reason))}});
+    denial_counters_->Add({{"reason", std::string(ReasonName(reason))}});
   }
 }
 
@@ -71,8 +72,8 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
     principal->rights.global = access;
     return OkStatus();
   };
-  // Always check a named key. Otherwise a node that has no API key configured would give a tenant
-  // access to all points.
+  // A named API key is verified even if the node allows anonymous access. Otherwise a tenant's key
+  // would give access to all points.
   const bool is_named_key = credential.starts_with(kApiKeySecretPrefix);
   if (!requires_credentials() && !is_named_key) {
     principal->is_anonymous = true;
@@ -88,25 +89,25 @@ Status AccessControl::Identify(std::string_view credential, Principal* principal
   if (IsSameHash(hash, read_only_hash_)) return grant("read-only-api-key", Access::kRead);
   if (is_named_key) return IdentifyNamedKey(hash, principal);
   const bool is_jwt = std::count(credential.begin(), credential.end(), '.') == 2;
-  if (!is_jwt || options_.api_key.empty()) return UnknownKey();
+  if (!is_jwt || options_.api_key.empty()) return InvalidApiKeyError();
   VECTRON_ASSIGN_OR_RETURN(*principal,
                            VerifyJwt(credential, options_.api_key, options_.clock->WallTimeMs()));
   return OkStatus();
 }
 
-// The time of the lookup depends only on the hash, so it does not leak the secret.
+// The lookup's timing depends only on the hash, so it does not leak the secret.
 Status AccessControl::IdentifyNamedKey(const std::string& hash, Principal* principal) {
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, options_.gateway->MapForAuth());
   const auto found = map->api_keys.find(hash);
-  if (found == map->api_keys.end()) return UnknownKey();
+  if (found == map->api_keys.end()) return InvalidApiKeyError();
   const ApiKey& key = found->second;
   principal->name = "key:" + key.name;
   if (key.expires_at_ms != 0 && options_.clock->WallTimeMs() >= key.expires_at_ms) {
     return MakeError(Reason::kUnauthenticated, "the API key has expired");
   }
   if (key.requests_per_minute_max != 0) {
-    VECTRON_RETURN_IF_ERROR(key_limits_.Admit(hash, key.requests_per_minute_max,
-                                              "the API key's rate limit", options_.clock->Now()));
+    VECTRON_RETURN_IF_ERROR(key_rate_limiter_.Admit(
+        hash, key.requests_per_minute_max, "the API key's rate limit", options_.clock->Now()));
   }
   principal->rights = key.rights;
   return OkStatus();
@@ -114,7 +115,8 @@ Status AccessControl::IdentifyNamedKey(const std::string& hash, Principal* princ
 
 void AccessControl::RecordDenial(const AuditLog::Event& event, const Status& status) {
   const Reason reason = ReasonOf(status);
-  if (denials_ != nullptr) denials_->Add({{"reason", std::string(ReasonName(reason))}}).Increment();
+  if (denial_counters_ != nullptr)
+    denial_counters_->Add({{"reason", std::string(ReasonName(reason))}}).Increment();
   if (options_.audit != nullptr) options_.audit->RecordDenial(event, status);
 }
 

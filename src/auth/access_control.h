@@ -23,7 +23,8 @@ struct AccessControlOptions {
   const Clock* clock = nullptr;
   MetricsRegistry* metrics = nullptr;  // May be null.
   AuditLog* audit = nullptr;           // May be null.
-  // If both are empty, a request without a named key has manage access; see RequireCredentials.
+  // If both keys are empty, a request without a named API key (one stored in the cluster map) is
+  // anonymous and has manage access until RequireCredentials is called.
   std::string api_key = {};
   std::string read_only_api_key = {};
 };
@@ -47,7 +48,8 @@ class AccessControl {
   explicit AccessControl(AccessControlOptions options);
 
   // Identifies the sender of one request and counts it toward their rate limit. Does not block.
-  // Errors: UNAUTHENTICATED, RATE_LIMITED, and for a named key those of Gateway::MapForAuth.
+  // Returns UNAUTHENTICATED, RATE_LIMITED or, for a named API key, an error from
+  // Gateway::MapForAuth.
   StatusOr<std::shared_ptr<Session>> Authenticate(const RequestHead& head);
 
   bool requires_credentials() const { return requires_credentials_.load(); }
@@ -60,16 +62,16 @@ class AccessControl {
   // Sets `principal->name` as soon as it is known, even if the request is then rejected.
   Status Identify(std::string_view credential, Principal* principal);
   Status IdentifyNamedKey(const std::string& hash, Principal* principal);
-  // Counts and audits a denial.
+  // Records a denial in the metrics and the audit log.
   void RecordDenial(const AuditLog::Event& event, const Status& status);
 
   const AccessControlOptions options_;
   const std::string api_key_hash_;  // Empty if the key is not configured.
   const std::string read_only_hash_;
   std::atomic<bool> requires_credentials_;
-  prometheus::Family<prometheus::Counter>* denials_ = nullptr;
-  RateLimiter key_limits_;
-  RateLimiter collection_limits_;
+  prometheus::Family<prometheus::Counter>* denial_counters_ = nullptr;
+  RateLimiter key_rate_limiter_;
+  RateLimiter collection_rate_limiter_;
 };
 
 }  // namespace vectron::auth

@@ -32,7 +32,8 @@ void MaskSecrets(std::string* text) {
   }
 }
 
-// Clients choose some of the fields, which may therefore be long and contain any byte.
+// Some fields are client input, so the value is truncated, has secrets masked and is made valid
+// UTF-8.
 void WriteAuditField(std::string_view name, std::string_view value, JsonWriter* json) {
   if (value.empty()) return;
   std::string text(value.substr(0, kAuditFieldBytesMax));

@@ -28,7 +28,7 @@ StatusOr<std::string> DecodeJwt(std::string_view token, std::string_view secret)
   const std::unique_ptr<jwt_t, decltype(&jwt_free)> jwt(decoded, &jwt_free);
   // An RS256 token leaves errors in this thread's OpenSSL error queue, which TLS connections share.
   ERR_clear_error();
-  // The token names its own algorithm, so an attacker chooses it.
+  // The token's header specifies the algorithm and is attacker-controlled, so accept only HS256.
   if (error != 0 || jwt_get_alg(jwt.get()) != JWT_ALG_HS256) {
     return InvalidArgument("it is not signed with the API key and HS256");
   }
@@ -135,7 +135,8 @@ Status ReadTenant(Claim claim, Principal* principal) {
   if (const auto* text = std::get_if<std::string>(&pair.second)) tenant.value = *text;
   if (const auto* number = std::get_if<int64_t>(&pair.second)) tenant.value = *number;
   principal->indexable_collections.clear();
-  // Validate it like a named key. A boolean leaves the value empty, which validation rejects.
+  // Validate the rights with the rules for named API keys. A boolean leaves the value empty, which
+  // validation rejects.
   return ValidateApiKey({.name = "jwt",
                          .secret_hash = std::string(kApiKeyHashBytes, '\0'),
                          .rights = principal->rights});
@@ -176,7 +177,7 @@ StatusOr<Principal> ReadJwt(std::string_view token, std::string_view secret, int
 }  // namespace
 
 StatusOr<Principal> VerifyJwt(std::string_view token, std::string_view secret, int64_t now_ms) {
-  VECTRON_CHECK(!secret.empty());  // Without a key, the library skips the signature.
+  VECTRON_CHECK(!secret.empty());  // Without a key, libjwt skips signature verification.
   StatusOr<Principal> principal = ReadJwt(token, secret, now_ms);
   if (principal.ok()) return principal;
   return MakeError(Reason::kUnauthenticated,

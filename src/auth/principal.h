@@ -14,7 +14,7 @@ namespace vectron::auth {
 struct Principal {
   std::string name;  // For the audit log. Never a secret.
   Rights rights = {};
-  bool is_anonymous = false;  // The rights last only while the node needs no credentials.
+  bool is_anonymous = false;  // If set, the rights end once the node requires credentials.
   // Collections whose payload indexes may be changed without manage access.
   std::set<std::string> indexable_collections = {};
   // If set, the credential is valid only while a point in `collection` matches `filter`.

@@ -24,7 +24,8 @@ Status ValueExistsError() {
   return MakeError(Reason::kUnauthenticated, "invalid JWT: no point matches 'value_exists'");
 }
 
-// Returns how many points a write that takes a condition must change, or 0 if it may skip some.
+// Returns the number of points that an unconditional upsert or vector update must change. Returns 0
+// for other writes, which may legitimately skip points.
 size_t RequiredChangeCount(const WriteOp& op) {
   const auto* upsert = std::get_if<UpsertPoints>(&op);
   const auto* update = std::get_if<UpdateVectors>(&op);
@@ -68,7 +69,7 @@ Session::Session(AccessControl* control, Principal principal, const RequestHead&
 
 void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done) {
   if (is_authenticated()) return done(OkStatus());
-  // The origin exempts the read from strict mode.
+  // Origin::kQuery exempts this read from strict mode.
   gateway_.Scroll(
       principal_.required_point->collection,
       {.limit = 1, .filter = principal_.required_point->filter}, {},
@@ -85,7 +86,7 @@ void Session::FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(St
       });
 }
 
-// Rules ---------------------------------------------------------------------
+// Authorization -------------------------------------------------------------
 
 Status Session::CheckIdentity() const {
   if (principal_.is_anonymous && control_.requires_credentials()) {
@@ -101,7 +102,8 @@ Status Session::CheckGlobal(Access access) const {
                    fmt::format("the operation needs global {} access", AccessName(access)));
 }
 
-Status Session::Check(Access access, const std::string& collection, const std::string& name) const {
+Status Session::CheckCollection(Access access, const std::string& collection,
+                                const std::string& name) const {
   VECTRON_RETURN_IF_ERROR(CheckIdentity());
   if (principal_.AccessTo(collection) >= access) return OkStatus();
   return MakeError(
@@ -110,17 +112,17 @@ Status Session::Check(Access access, const std::string& collection, const std::s
 }
 
 Status Session::CheckChange(const cluster::ClusterChange& change) const {
-  const auto manage = [this](const std::string& name) {
-    return Check(Access::kManage, name, name);
+  const auto check_manage = [this](const std::string& name) {
+    return CheckCollection(Access::kManage, name, name);
   };
   if (const auto* index = std::get_if<cluster::SetPayloadIndex>(&change)) {
     const bool is_granted =
         is_authenticated() && principal_.indexable_collections.contains(index->collection);
-    return is_granted ? OkStatus() : manage(index->collection);
+    return is_granted ? OkStatus() : check_manage(index->collection);
   }
   if (const auto* settings = std::get_if<cluster::ChangeSettings>(&change)) {
-    VECTRON_RETURN_IF_ERROR(manage(settings->from.config.name));
-    return manage(settings->to.config.name);
+    VECTRON_RETURN_IF_ERROR(check_manage(settings->from.config.name));
+    return check_manage(settings->to.config.name);
   }
   return CheckGlobal(Access::kManage);
 }
@@ -129,26 +131,26 @@ Status Session::CheckChange(const cluster::ClusterChange& change) const {
 // exists.
 Status Session::Guard::Admit(const std::string& name, const cluster::CollectionInfo* info) {
   VECTRON_RETURN_IF_ERROR(
-      session_.Check(access_, info != nullptr ? info->config.name : name, name));
-  return info != nullptr ? session_.Throttle(access_, *info) : OkStatus();
+      session_.CheckCollection(access_, info != nullptr ? info->config.name : name, name));
+  return info != nullptr ? session_.CheckRateLimit(access_, *info) : OkStatus();
 }
 
-Status Session::Throttle(Access access, const cluster::CollectionInfo& info) {
+Status Session::CheckRateLimit(Access access, const cluster::CollectionInfo& info) {
   if (info.attributes.strict_mode.empty()) return OkStatus();
   MutexLock lock(mutex_);
-  const std::pair<CollectionId, Access> counted(info.id, access);
-  if (std::count(counted_limits_.begin(), counted_limits_.end(), counted) > 0) return OkStatus();
+  const std::pair<CollectionId, Access> limit_key(info.id, access);
+  if (std::count(counted_limits_.begin(), counted_limits_.end(), limit_key) > 0) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const gateway::StrictMode mode,
                            gateway::ParseStrictMode(info.attributes.strict_mode));
   const std::optional<uint64_t>& limit =
       access == Access::kRead ? mode.read_rate_limit : mode.write_rate_limit;
   if (mode.enabled.value_or(false) && limit.has_value()) {
-    VECTRON_RETURN_IF_ERROR(control_.collection_limits_.Admit(
+    VECTRON_RETURN_IF_ERROR(control_.collection_rate_limiter_.Admit(
         fmt::format("{} {}", AccessName(access), info.id.value()), *limit,
         fmt::format("the collection's {} rate limit", AccessName(access)),
         control_.options_.clock->Now()));
   }
-  counted_limits_.push_back(counted);
+  counted_limits_.push_back(limit_key);
   return OkStatus();
 }
 
@@ -215,13 +217,15 @@ void Session::CreateCollection(cluster::CollectionSettings settings, Deadline de
                                Callback<cluster::CollectionInfo> done) {
   const std::string name = settings.config.name;
   done = WithChangeAudit("create collection " + name, std::move(done));
-  if (Status status = Check(Access::kManage, name, name); !status.ok()) return done(status);
+  if (Status status = CheckCollection(Access::kManage, name, name); !status.ok())
+    return done(status);
   gateway_.CreateCollection(std::move(settings), deadline, std::move(done));
 }
 
 void Session::DropCollection(std::string name, Deadline deadline, Callback<bool> done) {
   done = WithChangeAudit("drop collection " + name, std::move(done));
-  if (Status status = Check(Access::kManage, name, name); !status.ok()) return done(status);
+  if (Status status = CheckCollection(Access::kManage, name, name); !status.ok())
+    return done(status);
   gateway_.DropCollection(std::move(name), deadline, std::move(done));
 }
 
@@ -242,8 +246,8 @@ void Session::ListCollections(Deadline deadline,
 
 void Session::GetCollection(std::string name, Deadline deadline,
                             Callback<gateway::CollectionReport> done) {
-  if (Check(Access::kRead, name, name).ok()) {
-    return Describe(std::move(name), deadline, std::move(done));
+  if (CheckCollection(Access::kRead, name, name).ok()) {
+    return GetCollectionReport(std::move(name), deadline, std::move(done));
   }
   // The name may be an alias. Resolve it first, so that an unauthorized caller can neither put load
   // on all shards nor see their errors.
@@ -251,18 +255,18 @@ void Session::GetCollection(std::string name, Deadline deadline,
                  [self = shared_from_this(), name, deadline,
                   done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {
                    if (!info.ok()) return done(info.status());
-                   self->Describe(std::move(name), deadline, std::move(done));
+                   self->GetCollectionReport(std::move(name), deadline, std::move(done));
                  });
 }
 
-void Session::Describe(std::string name, Deadline deadline,
-                       Callback<gateway::CollectionReport> done) {
+void Session::GetCollectionReport(std::string name, Deadline deadline,
+                                  Callback<gateway::CollectionReport> done) {
   auto authorize = [self = shared_from_this(), name, deadline,
                     done = WithDenialAudit(name, std::move(done))](
                        StatusOr<gateway::CollectionReport> report) mutable {
     if (report.ok() || ReasonOf(report.status()) == Reason::kCollectionNotFound) {
       const Status status =
-          self->Check(Access::kRead, report.ok() ? report->info.config.name : name, name);
+          self->CheckCollection(Access::kRead, report.ok() ? report->info.config.name : name, name);
       if (!status.ok()) return done(status);
     }
     if (!report.ok() || !self->tenant_.has_value()) return done(std::move(report));
@@ -297,9 +301,10 @@ void Session::FindCollection(std::string name, RequestOptions options,
 void Session::Write(std::string collection, WriteOp op, RequestOptions options,
                     Callback<gateway::WriteReport> done) {
   AttachGuard(Access::kWrite, collection, &options, &done);
-  // The guard would deny this too, but only after resolving the name through placement.
+  // The guard would deny this too, but only after looking up the collection, which may need a
+  // request to the placement group.
   if (principal_.HighestAccess() < Access::kWrite) {
-    return done(Check(Access::kWrite, collection, collection));
+    return done(CheckCollection(Access::kWrite, collection, collection));
   }
   if (tenant_.has_value()) {
     return WriteAsTenant(std::move(collection), std::move(op), std::move(options), std::move(done));
@@ -313,8 +318,8 @@ void Session::WriteAsTenant(std::string collection, WriteOp op, RequestOptions o
   if (Status status = tenant_->RestrictWrite(&op); !status.ok()) return done(status);
   const bool has_condition =
       std::holds_alternative<UpsertPoints>(op) || std::holds_alternative<UpdateVectors>(op);
-  // With versions, this is a page of a write by filter. Its ids come from this session's Scroll,
-  // and the shards skip the points that have changed since.
+  // If `options.versions` is set, this write is one page of a write by filter. Its ids come from
+  // this session's Scroll, and the shards skip the points that have changed since.
   if (!has_condition && options.versions == nullptr) {
     const std::vector<PointId> ids = gateway::IdsOf(op);
     if (!ids.empty()) {
@@ -375,8 +380,9 @@ void Session::Get(std::string collection, std::vector<PointId> ids, Select selec
     return GetTenantPoints(std::move(collection), std::move(ids), std::move(select),
                            std::move(options), std::move(done));
   }
-  // Find the tenant's ids first. Otherwise, it could pad the response with its own points until the
-  // size limit reveals the length of any field of another tenant's point.
+  // First find which ids belong to the tenant, and fetch the contents of only those. Otherwise, a
+  // tenant could pad the response with its own points and use the response size limit to infer the
+  // length of any field of another tenant's point.
   auto fetch = [self = shared_from_this(), collection, select = std::move(select), options,
                 done = std::move(done)](StatusOr<gateway::RecordsReport> own) mutable {
     if (!own.ok() || own->records.empty()) return done(std::move(own));
@@ -427,8 +433,9 @@ void Session::Aggregate(std::string collection, AggregationQuery query, RequestO
   gateway_.Aggregate(std::move(collection), std::move(query), std::move(options), std::move(done));
 }
 
-// A query reads only through the five methods above and FindCollection. For a tenant, AttachGuard
-// makes the gateway call them on this session, so the next three need no rewriting.
+// Queries read only through Search, Get, Scroll, Count, Aggregate and FindCollection. For a tenant,
+// AttachGuard makes the gateway call those on this session, so Query, QueryGroups and QueryMatrix
+// need not add the tenant filter themselves.
 
 void Session::Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
                     RequestOptions options, Callback<gateway::SearchReport> done) {
@@ -464,7 +471,7 @@ void Session::ChangeCluster(cluster::ClusterChange change, Deadline deadline,
   if (index == nullptr || CheckGlobal(Access::kManage).ok()) {
     return SubmitChange(std::move(change), deadline, std::move(done));
   }
-  // This is the only change that accepts an alias.
+  // SetPayloadIndex is the only change that accepts an alias. Resolve it before authorizing.
   FindCollection(index->collection, {.deadline = deadline},
                  [self = shared_from_this(), index = *index, deadline,
                   done = std::move(done)](const StatusOr<cluster::CollectionInfo>& info) mutable {

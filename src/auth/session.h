@@ -93,10 +93,11 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   Status CheckIdentity() const;
   Status CheckGlobal(Access access) const;
   // Checks access to `collection`. The error mentions only `name`, which is what the client sent.
-  Status Check(Access access, const std::string& collection, const std::string& name) const;
+  Status CheckCollection(Access access, const std::string& collection,
+                         const std::string& name) const;
   Status CheckChange(const cluster::ClusterChange& change) const;
   // Counts this request once toward the collection's read or write rate limit.
-  Status Throttle(Access access, const cluster::CollectionInfo& info);
+  Status CheckRateLimit(Access access, const cluster::CollectionInfo& info);
 
   // Prepares a call on points, which the gateway then authorizes through a Guard.
   template <typename T>
@@ -116,7 +117,8 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
                          gateway::RequestOptions options, Callback<gateway::WriteReport> done);
   void GetTenantPoints(std::string collection, std::vector<PointId> ids, Select select,
                        gateway::RequestOptions options, Callback<gateway::RecordsReport> done);
-  void Describe(std::string name, Deadline deadline, Callback<gateway::CollectionReport> done);
+  void GetCollectionReport(std::string name, Deadline deadline,
+                           Callback<gateway::CollectionReport> done);
   void CountTenantPoints(gateway::CollectionReport report, Deadline deadline,
                          Callback<gateway::CollectionReport> done);
   void SubmitChange(cluster::ClusterChange change, Deadline deadline, Callback<uint64_t> done);

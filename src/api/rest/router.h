@@ -33,7 +33,7 @@ class Router {
   // Adds a Qdrant route that is not supported. Requests get an error that names the route.
   void AddUnsupported(std::string_view method, std::string_view pattern);
 
-  // Whether the request is allowed_methods without a credential. Always true for OPTIONS, because
+  // Whether the request is allowed without a credential. Always true for OPTIONS, because
   // browsers send no credentials in a CORS preflight.
   bool IsPublic(std::string_view method, std::string_view target) const;
 

@@ -15,29 +15,29 @@ void WriteIds(std::string_view key, const std::vector<PointId>& ids, JsonWriter*
   json->End(']');
 }
 
-void WriteOperationFields(uint64_t operation, JsonWriter* json) {
-  json->Key("operation_id").Value(operation).Key("status").Value("completed");
+void WriteOperationFields(uint64_t operation_id, JsonWriter* json) {
+  json->Key("operation_id").Value(operation_id).Key("status").Value("completed");
 }
 
 }  // namespace
 
 uint64_t OperationIdOf(const gateway::WriteReport& report) {
-  uint64_t operation = 0;
+  uint64_t operation_id = 0;
   for (const auto& [shard, index] : report.token.seen) {
-    operation = std::max(operation, index.value());
+    operation_id = std::max(operation_id, index.value());
   }
-  return operation;
+  return operation_id;
 }
 
 void AddSessionHeader(const CallPtr& call, const SessionToken& token) {
   if (!token.seen.empty()) call->AddHeader("Vectron-Session", FormatSessionToken(token));
 }
 
-void SendCompleted(const CallPtr& call, uint64_t operation) {
+void SendCompleted(const CallPtr& call, uint64_t operation_id) {
   std::string out;
   JsonWriter json(&out);
   json.Begin('{');
-  WriteOperationFields(operation, &json);
+  WriteOperationFields(operation_id, &json);
   json.End('}');
   call->SendOk(std::move(out));
 }

@@ -10,14 +10,14 @@ namespace vectron::api::rest {
 uint64_t OperationIdOf(const gateway::WriteReport& report);
 
 // Responds with {"operation_id":N,"status":"completed"}.
-void SendCompleted(const CallPtr& call, uint64_t operation);
+void SendCompleted(const CallPtr& call, uint64_t operation_id);
 
 // Appends {"operation_id":N,"status":"completed","changed_count":M}, where N is OperationIdOf.
 // Qdrant has no changed_count, and its clients ignore it.
 void WriteCompleted(const gateway::WriteReport& report, JsonWriter* json);
 
-// Responds to a write as WriteCompleted does, or with the error and the lists of done, not done and
-// unknown ids.
+// Sends the response to a write. On success, the result is the output of WriteCompleted. On
+// failure, the error comes with the id lists "done", "not_done" and "unknown".
 void SendWriteReport(const CallPtr& call, const gateway::WriteReport& report);
 
 // Adds the header Vectron-Session, unless the token is empty.

@@ -10,7 +10,7 @@
 namespace vectron::api::rest {
 namespace {
 
-void Write(const RestContext& context, WriteParser read, const CallPtr& call) {
+void HandleWrite(const RestContext& context, WriteParser read, const CallPtr& call) {
   VECTRON_ASSIGN_OR_SEND(call, gateway::RequestOptions options,
                          ParseCallOptions(*call, kWriteParams, context.default_timeout));
   VECTRON_ASSIGN_OR_SEND(call, gateway::WriteRequest request,
@@ -51,7 +51,7 @@ void HandleWriteBatch(const RestContext& context, const CallPtr& call) {
 void AddWriteRoutes(const RestContext& context, Router* router) {
   const auto add = [&](const char* method, const char* pattern, WriteParser read) {
     router->Add(method, pattern, RouteBody::kJson,
-                [&context, read](const CallPtr& call) { Write(context, read, call); });
+                [&context, read](const CallPtr& call) { HandleWrite(context, read, call); });
   };
   add("PUT", "/collections/{collection_name}/points", ReadUpsert);
   add("POST", "/collections/{collection_name}/points/delete", ReadDelete);

@@ -27,7 +27,7 @@ class WriteRoutesTest : public RestFixture {
   std::string UpsertError(std::string_view points) {
     return Error("PUT", "/collections/c/points", fmt::format(R"({{"points":[{}]}})", points));
   }
-  std::string Point(uint64_t id) {
+  std::string GetPointJson(uint64_t id) {
     return Result("GET", fmt::format("/collections/c/points/{}", id));
   }
 };
@@ -36,14 +36,14 @@ TEST_F(WriteRoutesTest, UpsertsSparseAndMissingVectors) {
   Upsert(R"({"id":1,"vector":{"":[1,0],"words":{"indices":[9,4294967295,2],"values":[0.5,1,2]}}},
             {"id":2,"vectors":{"words":{"values":[],"indices":[]}}},{"id":3,"vector":{}},
             {"id":4,"vector":[0,1]})");
-  EXPECT_EQ(Point(1), R"({"id":1,"payload":{},"vector":{"":[1,0],)"
-                      R"("words":{"indices":[2,9,4294967295],"values":[2,0.5,1]}}})");
-  EXPECT_THAT(Point(2), HasSubstr(R"("vector":{"words":{"indices":[],"values":[]}})"));
-  EXPECT_THAT(Point(3), HasSubstr(R"("vector":{})"));
-  EXPECT_THAT(Point(4), HasSubstr(R"("vector":[0,1])"));
+  EXPECT_EQ(GetPointJson(1), R"({"id":1,"payload":{},"vector":{"":[1,0],)"
+                             R"("words":{"indices":[2,9,4294967295],"values":[2,0.5,1]}}})");
+  EXPECT_THAT(GetPointJson(2), HasSubstr(R"("vector":{"words":{"indices":[],"values":[]}})"));
+  EXPECT_THAT(GetPointJson(3), HasSubstr(R"("vector":{})"));
+  EXPECT_THAT(GetPointJson(4), HasSubstr(R"("vector":[0,1])"));
   Result("PUT", "/collections/c/points", R"({"batch":{"ids":[5,6],"vectors":{
       "words":[{"indices":[1],"values":[1]},{"indices":[3,2],"values":[1,2]}]}}})");
-  EXPECT_THAT(Point(6), HasSubstr(R"({"words":{"indices":[2,3],"values":[2,1]}})"));
+  EXPECT_THAT(GetPointJson(6), HasSubstr(R"({"words":{"indices":[2,3],"values":[2,1]}})"));
 }
 
 TEST_F(WriteRoutesTest, RejectsInvalidSparseVectors) {
@@ -75,12 +75,12 @@ TEST_F(WriteRoutesTest, SupportsConditionalUpserts) {
                        version);
   };
   Upsert(newer, older_than(5));
-  EXPECT_THAT(Point(1), HasSubstr(R"({"version":5})"));
-  EXPECT_THAT(Point(2), HasSubstr(R"({"version":6})"));
+  EXPECT_THAT(GetPointJson(1), HasSubstr(R"({"version":5})"));
+  EXPECT_THAT(GetPointJson(2), HasSubstr(R"({"version":6})"));
   Upsert(newer, R"(,"update_mode":"insert_only")");
-  EXPECT_THAT(Point(1), HasSubstr(R"({"version":5})"));
+  EXPECT_THAT(GetPointJson(1), HasSubstr(R"({"version":5})"));
   Upsert(newer, older_than(6));
-  EXPECT_THAT(Point(1), HasSubstr(R"({"version":6})"));
+  EXPECT_THAT(GetPointJson(1), HasSubstr(R"({"version":6})"));
   Upsert(R"({"id":3,"vector":[2,0]})", R"(,"update_mode":"update_only")");
   EXPECT_EQ(Do("GET", "/collections/c/points/3").status, 404);
   EXPECT_THAT(Error("PUT", "/collections/c/points", R"({"points":[],"update_mode":"x"})"),
@@ -96,9 +96,9 @@ TEST_F(WriteRoutesTest, UpdatesAndDeletesVectorsOfExistingPoints) {
                          "vector":{"words":{"indices":[1],"values":[1]}}},{"id":2,"vector":[3,0]}],
                          "update_filter":{"must":{"key":"n","match":{"value":1}}}})"),
               StartsWith("200 "));
-  EXPECT_EQ(Point(1), R"({"id":1,"payload":{"n":1},)"
-                      R"("vector":{"":[1,0],"words":{"indices":[1],"values":[1]}}})");
-  EXPECT_THAT(Point(2), HasSubstr(R"("vector":[1,0])"));
+  EXPECT_EQ(GetPointJson(1), R"({"id":1,"payload":{"n":1},)"
+                             R"("vector":{"":[1,0],"words":{"indices":[1],"values":[1]}}})");
+  EXPECT_THAT(GetPointJson(2), HasSubstr(R"("vector":[1,0])"));
   EXPECT_EQ(update(R"({"points":[{"id":1,"vector":{}}]})"),
             "422 Validation error in JSON body: [points[0].vector: must specify vectors to update "
             "for point]");
@@ -107,10 +107,10 @@ TEST_F(WriteRoutesTest, UpdatesAndDeletesVectorsOfExistingPoints) {
 
   const std::string remove = "/collections/c/points/vectors/delete";
   Result("POST", remove, R"({"points":[1],"vector":[""]})");
-  EXPECT_THAT(Point(1), HasSubstr(R"("vector":{"words":{)"));
+  EXPECT_THAT(GetPointJson(1), HasSubstr(R"("vector":{"words":{)"));
   Result("POST", remove, R"({"filter":{},"vector":["","words"]})");
-  EXPECT_THAT(Point(1), HasSubstr(R"("vector":{})"));
-  EXPECT_THAT(Point(2), HasSubstr(R"("vector":{})"));
+  EXPECT_THAT(GetPointJson(1), HasSubstr(R"("vector":{})"));
+  EXPECT_THAT(GetPointJson(2), HasSubstr(R"("vector":{})"));
   EXPECT_EQ(Error("POST", remove, R"({"points":[1],"vector":["a"]})"),
             "400 Wrong input: Not existing vector name error: a");
   EXPECT_THAT(Error("POST", remove, R"({"points":[1],"vector":[]})"), StartsWith("422 "));
@@ -130,7 +130,7 @@ TEST_F(WriteRoutesTest, SupportsNestedPayloadPaths) {
          R"({"payload":{"x":0},"points":[1],"key":"a[].c"})");
   Result("POST", "/collections/c/points/payload/delete",
          R"({"points":[1],"keys":["a[].b","f g","\"d.e\""]})");
-  EXPECT_THAT(Point(1), HasSubstr(R"({"a":[{"c":{"x":0}},{"c":{"x":0}}]})"));
+  EXPECT_THAT(GetPointJson(1), HasSubstr(R"({"a":[{"c":{"x":0}},{"c":{"x":0}}]})"));
   EXPECT_THAT(
       Error("POST", "/collections/c/points/payload/delete", R"({"points":[1],"keys":["a..b"]})"),
       StartsWith("400 keys[0]: "));
@@ -154,8 +154,8 @@ TEST_F(WriteRoutesTest, BatchAppliesOperationsInOrder) {
             R"({"operation_id":4,"status":"completed","changed_count":1},)"
             R"({"operation_id":5,"status":"completed","changed_count":1},)"
             R"({"operation_id":6,"status":"completed","changed_count":1}])");
-  EXPECT_EQ(Point(1), R"({"id":1,"payload":{"b":{"d":2}},"vector":[5,5]})");
-  EXPECT_EQ(Point(2), R"({"id":2,"payload":{"e":1},"vector":{}})");
+  EXPECT_EQ(GetPointJson(1), R"({"id":1,"payload":{"b":{"d":2}},"vector":[5,5]})");
+  EXPECT_EQ(GetPointJson(2), R"({"id":2,"payload":{"e":1},"vector":{}})");
   EXPECT_EQ(Result("POST", "/collections/c/points/batch", R"({"operations":[]})"), "[]");
 
   // A malformed operation rejects the whole batch up front. An operation that fails during
@@ -166,7 +166,7 @@ TEST_F(WriteRoutesTest, BatchAppliesOperationsInOrder) {
   EXPECT_THAT(batch(R"({"delete":{"points":[1]},"clear_payload":{"points":[2]}})"),
               HasSubstr("operations[0].clear_payload: expected one operation per object"));
   EXPECT_THAT(batch("{}"), HasSubstr("operations[0]: an operation is missing"));
-  EXPECT_THAT(Point(1), HasSubstr("[5,5]"));
+  EXPECT_THAT(GetPointJson(1), HasSubstr("[5,5]"));
   EXPECT_THAT(batch(R"({"delete":{"points":[1]}},{"clear_payload":{"points":[1]}})"),
               StartsWith("404 "));
   EXPECT_EQ(Do("GET", "/collections/c/points/1").status, 404);

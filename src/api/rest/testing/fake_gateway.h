@@ -13,8 +13,8 @@
 namespace vectron::api::rest {
 
 // An in-memory Gateway for tests, with exact search and the same validation as the real one. Like a
-// real cluster, it invokes callbacks on a separate thread. Responses carry the session token (shard
-// 16, number of writes).
+// real cluster, it invokes callbacks on a separate thread. Responses carry a session token for
+// shard 16 whose log index is the number of writes so far.
 class FakeGateway final : public gateway::Gateway {
  public:
   FakeGateway();
@@ -42,7 +42,7 @@ class FakeGateway final : public gateway::Gateway {
   // Supports only id sets.
   void Aggregate(std::string collection, AggregationQuery query, gateway::RequestOptions options,
                  Callback<gateway::AggregationReport> done) override;
-  // Uses the real query execution on top of the reads above.
+  // Runs the production query executor, which reads through this fake's Search, Get and Scroll.
   void Query(std::string collection, std::vector<gateway::QueryTree> queries, Select select,
              gateway::RequestOptions options, Callback<gateway::SearchReport> done) override;
   void QueryGroups(std::string collection, gateway::GroupQuery query, Select select,
