@@ -5,7 +5,7 @@
 namespace vectron::index {
 namespace {
 
-constexpr size_t kDepthMin = 16;
+constexpr size_t kInitialK = 16;
 constexpr size_t kCountMax = size_t{1} << 31;
 
 }  // namespace
@@ -13,7 +13,7 @@ constexpr size_t kCountMax = size_t{1} << 31;
 StatusOr<std::vector<Hit>> SearchCursor::Next(size_t count) {
   while (pending_hits_.size() - next_ < count && !exhausted_) {
     const size_t needed = returned_labels_.size() + std::min(count, size_t{kCountMax});
-    VECTRON_RETURN_IF_ERROR(Deepen(std::max({needed, 2 * depth_, kDepthMin})));
+    VECTRON_RETURN_IF_ERROR(SearchWithK(std::max({needed, 2 * last_k_, kInitialK})));
   }
   std::vector<Hit> hits;
   for (; hits.size() < count && next_ < pending_hits_.size(); ++next_) {
@@ -23,13 +23,13 @@ StatusOr<std::vector<Hit>> SearchCursor::Next(size_t count) {
   return hits;
 }
 
-Status SearchCursor::Deepen(size_t k) {
+Status SearchCursor::SearchWithK(size_t k) {
   SearchOptions options = options_;
   options.k = static_cast<uint32_t>(std::min<size_t>(k, kCountMax));
   // Keep ef well above k, so that recall is as good for the last hits as for the first.
   options.ef = std::max(options.ef, options.k / 2 * 3);
   VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, index_.Search(query_, options));
-  depth_ = k;
+  last_k_ = k;
   exhausted_ = hits.size() < options.k;
   absl::flat_hash_set<uint64_t> seen = returned_labels_;
   std::erase_if(hits, [&](const Hit& hit) { return !seen.insert(hit.label).second; });

@@ -13,7 +13,7 @@ namespace vectron::index {
 // (grouping, post-filtering) and need more.
 //
 // The cursor repeats the search, doubling k each time, and skips hits that it has already returned.
-// Reaching any depth therefore costs about twice as much as one search of that depth. It pins
+// Fetching n hits therefore costs about twice as much as one search with k = n. It pins
 // nothing in the index between calls, and each new search sees concurrent puts and deletions.
 //
 // Each call returns its hits nearest first. A later call may return a nearer hit than an earlier
@@ -30,14 +30,14 @@ class SearchCursor {
   StatusOr<std::vector<Hit>> Next(size_t count);
 
  private:
-  Status Deepen(size_t k);
+  Status SearchWithK(size_t k);
 
   const VectorIndex& index_;
   const std::vector<float> query_;
   SearchOptions options_;
   std::vector<Hit> pending_hits_;                  // New hits from the last search.
   size_t next_ = 0;                                // Index of the next hit in pending_hits_.
-  size_t depth_ = 0;                               // The k of the last search.
+  size_t last_k_ = 0;                              // The k of the last search.
   bool exhausted_ = false;                         // Whether the last search found everything.
   absl::flat_hash_set<uint64_t> returned_labels_;  // Labels returned so far.
 };

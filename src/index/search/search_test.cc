@@ -58,18 +58,19 @@ TEST_F(Search, RangeSearchHasHighRecall) {
   size_t found = 0;
   for (const auto& query : queries_) {
     const auto truth = ExactNeighbors(query);
-    for (const size_t inside : {0u, 1u, 5u, 40u, 300u}) {
-      const float radius = inside == 0 ? truth[0].distance / 2 : truth[inside - 1].distance;
+    for (const size_t in_range_count : {0u, 1u, 5u, 40u, 300u}) {
+      const float radius =
+          in_range_count == 0 ? truth[0].distance / 2 : truth[in_range_count - 1].distance;
       SearchOptions options;
       options.k = kCount;
       const auto hits = index_->SearchWithin(query, radius, options);
       ASSERT_TRUE(hits.ok());
       for (const Hit& hit : *hits) EXPECT_LE(hit.distance, radius);
-      EXPECT_LE(hits->size(), inside);
+      EXPECT_LE(hits->size(), in_range_count);
       EXPECT_TRUE(std::is_sorted(hits->begin(), hits->end(), [](const Hit& a, const Hit& b) {
         return a.distance < b.distance;
       }));
-      expected_count += inside;
+      expected_count += in_range_count;
       found += hits->size();
     }
   }
@@ -97,7 +98,7 @@ TEST_F(Search, RangeSearchRespectsLimitAndFilter) {
 }
 
 // Uses a graph search with a beam narrow enough to miss some neighbors.
-TEST(Pages, OffsetPagesDoNotRepeatFirstPage) {
+TEST(Pagination, OffsetPagesDoNotRepeatFirstPage) {
   constexpr uint32_t kPage = 10;
   constexpr uint32_t kPages = 6;
   const auto index = MakeIndex({.dimension = 64, .m = 8, .ef_construction = 40});
@@ -136,11 +137,11 @@ TEST(Pages, OffsetPagesDoNotRepeatFirstPage) {
 
 // There are few distinct scores, most shared by thousands of vectors. A tied hit that one page
 // skips would never be returned.
-TEST(Pages, CursorPagesReturnEveryHitOnceInOrder) {
+TEST(Pagination, CursorPagesReturnEveryHitOnceInOrder) {
   constexpr uint32_t kCount = 20'000;
   Vectors vectors = ClusteredVectors(kCount, 3, 1);
   for (uint32_t i = 0; i < kCount; ++i) vectors[i][0] = i % 2 == 0 ? 1.0f : 2.0f;
-  // Half of the higher-scoring vectors are identical.
+  // Make every second higher-scoring vector identical.
   for (uint32_t i = 1; i < kCount; i += 4) vectors[i] = vectors[1];
   const auto index =
       MakeIndex({.dimension = 3, .metric = Metric::kDot, .m = 4, .ef_construction = 16});
@@ -168,7 +169,7 @@ TEST(Pages, CursorPagesReturnEveryHitOnceInOrder) {
 }
 
 // The codes cannot distinguish the identical vectors from their many close neighbors.
-TEST(Pages, CursorPagesReturnAllIdenticalVectors) {
+TEST(Pagination, CursorPagesReturnAllIdenticalVectors) {
   constexpr uint32_t kCount = 12'000;
   constexpr uint32_t kPage = 50;
   Vectors vectors = ClusteredVectors(kCount, 2, 1);
@@ -194,7 +195,7 @@ TEST(Pages, CursorPagesReturnAllIdenticalVectors) {
   }
 }
 
-// Collecting these results in a sorted array would move gigabytes of memory.
+// Collecting this many results by insertion into a sorted array would copy gigabytes of memory.
 TEST(WideSearch, ReturnsWholeIndexInOrder) {
   constexpr size_t kPoints = 60'000;
   IndexOptions index_options;
@@ -231,32 +232,33 @@ TEST(ExactSearch, LosslessCodesMatchFloats) {
   options.dimension = kDimension;
   options.m = 4;
   options.ef_construction = 8;
-  const auto coded = MakeIndex(options);
+  const auto quantized = MakeIndex(options);
   options.quantization = Quantization::kNone;
-  const auto plain = MakeIndex(options);
+  const auto unquantized = MakeIndex(options);
   Vectors points = ByteVectors(kPoints, kDimension, 3);
   // Maximally distant vectors give sums that a float cannot represent exactly.
   for (size_t i = 0; i < kPoints; i += 3) points[i].assign(kDimension, i % 2 == 0 ? 0.0f : 255.0f);
   for (size_t i = 0; i < kPoints; i += 3) points[i][i % kDimension] = 101;
-  PutAll(*coded, points);
-  LinkAll(*coded);  // Trains the quantizer.
-  PutAll(*plain, points);
+  PutAll(*quantized, points);
+  LinkAll(*quantized);  // Trains the quantizer.
+  PutAll(*unquantized, points);
   const auto compare = [&](const std::vector<float>& query) {
     for (const uint32_t k : {10u, 1000u}) {
       for (const bool filtered : {false, true}) {
         SearchOptions search{.k = k, .exact = true};
         if (filtered) search.filter = [](Slot slot) { return slot % 3 == 0; };
-        ASSERT_EQ(SearchOrDie(*coded, query, search), SearchOrDie(*plain, query, search));
+        ASSERT_EQ(SearchOrDie(*quantized, query, search), SearchOrDie(*unquantized, query, search));
       }
     }
   };
   for (size_t i = 0; i < 30; ++i) compare(points[i]);
-  std::vector<float> half = points[1];
-  half[0] += 0.5f;
-  compare(half);
-  // This vector makes the codes lossy.
-  for (const auto& index : {coded.get(), plain.get()}) ASSERT_TRUE(index->Put(half, 0).ok());
-  compare(half);
+  std::vector<float> non_integer_vector = points[1];
+  non_integer_vector[0] += 0.5f;
+  compare(non_integer_vector);
+  // Inserting a vector with a non-integer component makes the codes lossy.
+  for (const auto& index : {quantized.get(), unquantized.get()})
+    ASSERT_TRUE(index->Put(non_integer_vector, 0).ok());
+  compare(non_integer_vector);
   compare(points[1]);
 }
 
@@ -276,7 +278,7 @@ TEST_F(Search, RangeSearchReportsErrors) {
   EXPECT_EQ(ReasonOf(index_->SearchWithin(queries_[0], 1, {}).status()), Reason::kDeadlineExceeded);
 }
 
-TEST(SearchLimits, EveryTraversalChargesItsNodesAndStopsWithItsBudget) {
+TEST(SearchLimits, EveryTraversalCountsWorkAndStopsWhenBudgetIsExhausted) {
   IndexOptions options;
   options.dimension = kDimension;
   const auto index = MakeIndex(options);

@@ -6,9 +6,9 @@
 namespace vectron::index {
 namespace {
 
-constexpr uint32_t kFirstDepth = 32;
-constexpr uint32_t kDepthFactor = 4;
-constexpr uint32_t kDepthMax = uint32_t{1} << 31;  // Exceeds the maximum number of slots.
+constexpr uint32_t kRangeSearchInitialK = 32;
+constexpr uint32_t kRangeSearchKGrowth = 4;
+constexpr uint32_t kRangeSearchKMax = uint32_t{1} << 31;  // Exceeds the maximum number of slots.
 
 }  // namespace
 
@@ -16,13 +16,14 @@ StatusOr<std::vector<Hit>> VectorIndex::SearchWithin(std::span<const float> quer
                                                      const SearchOptions& options) const {
   if (std::isnan(radius)) return InvalidArgument("the radius is not a number");
   SearchOptions wider_options = options;
-  for (uint64_t depth = kFirstDepth;; depth *= kDepthFactor) {
-    wider_options.k = static_cast<uint32_t>(std::min<uint64_t>({options.k, depth, kDepthMax}));
+  for (uint64_t next_k = kRangeSearchInitialK;; next_k *= kRangeSearchKGrowth) {
+    wider_options.k =
+        static_cast<uint32_t>(std::min<uint64_t>({options.k, next_k, kRangeSearchKMax}));
     // Keep ef well above k, so that recall is as good near the radius as near the query.
     wider_options.ef = std::max(options.ef, wider_options.k / 2 * 3);
     VECTRON_ASSIGN_OR_RETURN(std::vector<Hit> hits, Search(query, wider_options));
-    const bool all = hits.size() < wider_options.k || hits.back().distance > radius;
-    if (!all && wider_options.k < std::min(options.k, kDepthMax)) continue;
+    const bool is_complete = hits.size() < wider_options.k || hits.back().distance > radius;
+    if (!is_complete && wider_options.k < std::min(options.k, kRangeSearchKMax)) continue;
     std::erase_if(hits, [&](const Hit& hit) { return hit.distance > radius; });
     return hits;
   }

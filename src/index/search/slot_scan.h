@@ -18,7 +18,7 @@ namespace vectron::index {
 template <typename Next, typename Take>
 bool ScanSlots(const Scorer& scorer, const PreparedQuery& query, Next&& next, Take&& take) {
   constexpr size_t kBatch = 32;
-  // Maximum number of row bytes and of batches between charges.
+  // The work budget is charged after at most this many row bytes or this many batches.
   constexpr size_t kBytesPerCheck = size_t{2} << 20;
   constexpr size_t kBatchesPerCheckMax = 32;
   constexpr size_t kBytesPerWorkUnit = 32;

@@ -11,7 +11,7 @@ namespace vectron::index {
 namespace {
 
 // A list is compacted when its blocks hold fewer postings than this on average.
-constexpr uint64_t kPostingsMeanMin = PostingBlock::kPostingsMax / 4;
+constexpr uint64_t kMeanPostingsPerBlockMin = PostingBlock::kPostingsMax / 4;
 
 bool IsBefore(const Posting& posting, Slot slot) { return posting.slot < slot; }
 
@@ -73,8 +73,8 @@ void PostingList::Retire(PostingList* list, EpochAllocator* memory) {
 }
 
 PostingList* PostingList::Empty() {
-  static PostingList none(0);
-  return &none;
+  static PostingList empty_list(0);
+  return &empty_list;
 }
 
 uint32_t PostingList::Find(Slot slot, uint32_t from, uint32_t end) const {
@@ -166,9 +166,9 @@ void PostingWriter::Split(ListPtr* list_ptr, uint32_t block_index, const Posting
   auto end = std::copy(postings.begin(), at, all.begin());
   *end++ = posting;
   end = std::copy(at, postings.end(), end);
-  const std::span<const Posting> both(all.begin(), end);
-  const std::span<const Posting> low = both.first(both.size() / 2);
-  const std::span<const Posting> high = both.subspan(low.size());
+  const std::span<const Posting> merged(all.begin(), end);
+  const std::span<const Posting> low = merged.first(merged.size() / 2);
+  const std::span<const Posting> high = merged.subspan(low.size());
 
   const uint32_t count = list->block_count();
   PostingList* const larger = PostingList::Create(GrownCapacity(count + size_t{1}), memory_);
@@ -222,7 +222,8 @@ void PostingWriter::Remove(ListPtr* list_ptr, std::span<const Slot> slots) {
     info.SetBlock(PostingBlock::Create(remaining, remaining.size(), memory_));
     PostingBlock::Retire(block, memory_);
   }
-  if (block_count > 1 && list->posting_count_ < block_count * kPostingsMeanMin) Compact(list_ptr);
+  if (block_count > 1 && list->posting_count_ < block_count * kMeanPostingsPerBlockMin)
+    Compact(list_ptr);
 }
 
 void PostingWriter::RemoveAll(ListPtr* list_ptr) {

@@ -30,7 +30,7 @@ class PostingListTest : public ::testing::Test {
 
   // Checks that the list has exactly the expected postings, in order, and that all block bounds
   // hold.
-  void Check() const {
+  void ExpectMatchesModel() const {
     std::map<Slot, float> found;
     PostingCursor cursor(&list());
     EXPECT_EQ(cursor.VisitUpTo(PostingCursor::kEnd,
@@ -73,7 +73,7 @@ TEST_F(PostingListTest, MatchesModelUnderRandomAddsAndRemoves) {
       for (; next != expected_.end() && slots.size() < 5; ++next) slots.push_back(next->first);
       if (!slots.empty()) Remove(slots);
     }
-    Check();
+    ExpectMatchesModel();
   }
 }
 
@@ -84,18 +84,18 @@ TEST_F(PostingListTest, UsesAboutEightBytesPerPosting) {
   // Insert between the existing postings.
   for (Slot slot = 0; slot < kCount; ++slot) Add(slot * 3 + 1, 1);
   EXPECT_LT(memory_.bytes(), kCount * 2 * 8.8);
-  Check();
+  ExpectMatchesModel();
 }
 
 TEST_F(PostingListTest, ReleasesMemoryOfRemovedPostings) {
   constexpr Slot kCount = 100'000;
   for (Slot slot = 0; slot < kCount; ++slot) Add(slot, 1);
-  // Every block keeps a few postings.
+  // Leave a few postings in every block, so that only compaction can release the memory.
   for (Slot slot = 0; slot < kCount; ++slot) {
     if (slot % 64 != 0) Remove({slot});
   }
   EXPECT_LT(memory_.bytes(), expected_.size() * 48);
-  Check();
+  ExpectMatchesModel();
 }
 
 TEST_F(PostingListTest, ReaderSeesOriginalPostingsDuringUpdates) {
