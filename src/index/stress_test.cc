@@ -228,7 +228,8 @@ TEST(Stress, SnapshotPinsLiveSlots) {
   }
 }
 
-// Slots are reused while memory is being returned to the OS. No written vector may be lost.
+// Checks that no vector is lost when slots are reused while their memory is being returned to the
+// OS.
 TEST(Stress, ReleasesMemoryDuringSearchesAndPuts) {
   constexpr uint32_t kDimension = 4;
   const auto index = MakeIndex({.dimension = kDimension, .m = 4, .ef_construction = 20});

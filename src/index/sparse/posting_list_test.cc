@@ -30,7 +30,7 @@ class PostingListTest : public ::testing::Test {
 
   // Checks that the list has exactly the expected postings, in order, and that all block bounds
   // hold.
-  void ExpectMatchesModel() const {
+  void ExpectPostingsMatch() const {
     std::map<Slot, float> found;
     PostingCursor cursor(&list());
     EXPECT_EQ(cursor.VisitUpTo(PostingCursor::kEnd,
@@ -73,7 +73,7 @@ TEST_F(PostingListTest, MatchesModelUnderRandomAddsAndRemoves) {
       for (; next != expected_.end() && slots.size() < 5; ++next) slots.push_back(next->first);
       if (!slots.empty()) Remove(slots);
     }
-    ExpectMatchesModel();
+    ExpectPostingsMatch();
   }
 }
 
@@ -84,7 +84,7 @@ TEST_F(PostingListTest, UsesAboutEightBytesPerPosting) {
   // Insert between the existing postings.
   for (Slot slot = 0; slot < kCount; ++slot) Add(slot * 3 + 1, 1);
   EXPECT_LT(memory_.bytes(), kCount * 2 * 8.8);
-  ExpectMatchesModel();
+  ExpectPostingsMatch();
 }
 
 TEST_F(PostingListTest, ReleasesMemoryOfRemovedPostings) {
@@ -95,7 +95,7 @@ TEST_F(PostingListTest, ReleasesMemoryOfRemovedPostings) {
     if (slot % 64 != 0) Remove({slot});
   }
   EXPECT_LT(memory_.bytes(), expected_.size() * 48);
-  ExpectMatchesModel();
+  ExpectPostingsMatch();
 }
 
 TEST_F(PostingListTest, ReaderSeesOriginalPostingsDuringUpdates) {

@@ -28,7 +28,7 @@ constexpr char kMagic[8] = {'V', 'E', 'C', 'T', 'S', 'P', 'R', '\n'};
 constexpr uint32_t kVersion = 1;
 constexpr size_t kBlockBytes = size_t{1} << 20;
 
-// This header must be the same in all format versions.
+// The layout of this header must be the same in all format versions.
 struct Header {
   char magic[8];
   uint32_t version;
@@ -237,9 +237,9 @@ class BlockReader {
 };
 
 // Loads the contents of the blocks into an empty index.
-class Restorer {
+class CheckpointLoader {
  public:
-  Restorer(BlockReader* file, PostingWriter* writer, SparseCore* core)
+  CheckpointLoader(BlockReader* file, PostingWriter* writer, SparseCore* core)
       : file_(*file), writer_(*writer), core_(*core) {}
 
   Status Run(uint64_t slot_count, std::vector<Slot>* free) {
@@ -251,7 +251,7 @@ class Restorer {
     core_.version.store(kInitialVersion, std::memory_order_relaxed);
     BlockType last = BlockType::kVectors;
     std::vector<std::byte> payload;
-    for (;; ++seen_.block_count) {
+    for (;; ++read_counts_.block_count) {
       BlockType type{};
       VECTRON_RETURN_IF_ERROR(file_.Next(&type, &payload));
       if (type < last) return file_.CorruptionError("block is out of order");
@@ -273,9 +273,9 @@ class Restorer {
   static constexpr uint64_t kInitialVersion = 1;
 
   // A vector's entry in the file, and the number of its postings read so far.
-  struct Restored {
+  struct PendingVector {
     VectorEntry entry;
-    uint32_t restored_count;
+    uint32_t postings_read;
     uint64_t first_term;  // Offset in terms_.
   };
 
@@ -336,19 +336,19 @@ class Restorer {
       return file_.CorruptionError("posting is out of order or has a non-finite weight");
     }
     next_slot_ = posting.slot + uint64_t{1};
-    Restored* const vector = FindVector(posting.slot);
-    if (vector == nullptr || vector->restored_count == vector->entry.term_count) {
+    PendingVector* const vector = FindVector(posting.slot);
+    if (vector == nullptr || vector->postings_read == vector->entry.term_count) {
       return file_.CorruptionError("posting does not belong to any vector");
     }
-    terms_[vector->first_term + vector->restored_count++] = term_;
+    terms_[vector->first_term + vector->postings_read++] = term_;
     entry->live_count.fetch_add(1, std::memory_order_relaxed);
     writer_.Add(&entry->postings, posting);
-    ++seen_.posting_count;
+    ++read_counts_.posting_count;
     return OkStatus();
   }
 
   // Uses galloping search, because slots ascend within a term and the next one is usually close.
-  Restored* FindVector(Slot slot) {
+  PendingVector* FindVector(Slot slot) {
     const auto is_before = [this, slot](size_t i) {
       return i < vectors_.size() && vectors_[i].entry.slot < slot;
     };
@@ -357,9 +357,9 @@ class Restorer {
     const auto start = vectors_.begin() + static_cast<ptrdiff_t>(next_vector_);
     const auto end = vectors_.begin() +
                      static_cast<ptrdiff_t>(std::min(vectors_.size(), next_vector_ + step + 1));
-    const auto found = std::lower_bound(start, end, slot, [](const Restored& vector, Slot target) {
-      return vector.entry.slot < target;
-    });
+    const auto found = std::lower_bound(
+        start, end, slot,
+        [](const PendingVector& vector, Slot target) { return vector.entry.slot < target; });
     next_vector_ = static_cast<size_t>(found - vectors_.begin());
     return found != vectors_.end() && found->entry.slot == slot ? &*found : nullptr;
   }
@@ -370,8 +370,9 @@ class Restorer {
       return file_.CorruptionError("malformed end block or trailing data");
     }
     std::memcpy(&end, payload.data(), sizeof(end));
-    if (end.block_count != seen_.block_count || end.vector_count != vectors_.size() ||
-        end.posting_count != seen_.posting_count || seen_.posting_count != term_count_) {
+    if (end.block_count != read_counts_.block_count || end.vector_count != vectors_.size() ||
+        end.posting_count != read_counts_.posting_count ||
+        read_counts_.posting_count != term_count_) {
       return file_.CorruptionError("end block does not match the blocks read");
     }
     return OkStatus();
@@ -379,7 +380,7 @@ class Restorer {
 
   Status Finish(std::vector<Slot>* free) {
     uint64_t next = 0;
-    for (const Restored& vector : vectors_) {
+    for (const PendingVector& vector : vectors_) {
       const std::span<const uint32_t> terms(terms_.data() + vector.first_term,
                                             vector.entry.term_count);
       SparseCore::SlotState& state = core_.State(vector.entry.slot);
@@ -402,10 +403,10 @@ class Restorer {
   PostingWriter& writer_;
   SparseCore& core_;
 
-  EndEntry seen_{};
-  std::vector<Restored> vectors_;  // Sorted by slot.
-  uint64_t term_count_ = 0;        // Total over all vectors.
-  std::vector<uint32_t> terms_;    // The terms of all vectors, concatenated.
+  EndEntry read_counts_{};              // Numbers of blocks and postings read so far.
+  std::vector<PendingVector> vectors_;  // Sorted by slot.
+  uint64_t term_count_ = 0;             // Sum of the term counts of all vectors.
+  std::vector<uint32_t> terms_;         // The terms of all vectors, concatenated.
   // State of the term whose postings are being read.
   bool is_first_term_ = true;
   uint32_t term_ = 0;
@@ -429,7 +430,7 @@ Status ReadSparseCheckpoint(const std::string& path, PostingWriter* writer, Spar
   BlockReader file(path);
   Header header{};
   VECTRON_RETURN_IF_ERROR(file.Open(&header));
-  return Restorer(&file, writer, core).Run(header.slot_count, free);
+  return CheckpointLoader(&file, writer, core).Run(header.slot_count, free);
 }
 
 }  // namespace vectron::index

@@ -25,7 +25,7 @@ void Fill(size_t count, Random* random, SparseIndex* index, SparseModel* model) 
     model->Put(index->Put(vector, i).value(), vector, i);
   }
 }
-void DeleteSome(size_t step, SparseIndex* index, SparseModel* model) {
+void DeleteEveryNth(size_t step, SparseIndex* index, SparseModel* model) {
   std::vector<Slot> slots;
   for (const auto& [slot, entry] : model->entries()) slots.push_back(slot);
   for (size_t i = 0; i < slots.size(); i += step) {
@@ -39,13 +39,13 @@ TEST(SparseCheckpointTest, ContainsStateAsOfSnapshot) {
   SparseIndex index(kOptions);
   SparseModel model;
   Fill(5000, &random, &index, &model);
-  DeleteSome(3, &index, &model);
+  DeleteEveryNth(3, &index, &model);
   while (index.Consolidate()) {
   }
   Fill(500, &random, &index, &model);
   const SparseModel at_snapshot = model;
   std::unique_ptr<VectorIndex::Snapshot> snapshot = index.TakeSnapshot();
-  DeleteSome(2, &index, &model);
+  DeleteEveryNth(2, &index, &model);
   Fill(2000, &random, &index, &model);
   const TempFile file;
   ASSERT_TRUE(index.WriteCheckpoint(*snapshot, file.path(), 0).ok());
@@ -63,7 +63,7 @@ TEST(SparseCheckpointTest, ContainsStateAsOfSnapshot) {
   SparseModel later = at_snapshot;
   Fill(1500, &random, loaded->get(), &later);
   EXPECT_EQ((*loaded)->Stats().slot_count, later.entries().size());
-  DeleteSome(2, loaded->get(), &later);
+  DeleteEveryNth(2, loaded->get(), &later);
   ExpectMatchesModel(**loaded, later);
 }
 

@@ -34,8 +34,9 @@ class SparseIndex::SnapshotImpl final : public VectorIndex::Snapshot {
 };
 
 SparseIndex::SparseIndex(const SparseIndexOptions& options)
-    : options_(options),
-      free_([this](uint64_t first, uint64_t count) { return core_.slots.Discard(first, count); }) {}
+    : options_(options), free_slots_([this](uint64_t first, uint64_t count) {
+        return core_.slots.Discard(first, count);
+      }) {}
 
 SparseIndex::~SparseIndex() {
   std::vector<uint32_t> terms;
@@ -53,12 +54,12 @@ StatusOr<std::unique_ptr<SparseIndex>> SparseIndex::Load(const SparseIndexOption
     MutexLock lock(index->mutex_);
     VECTRON_RETURN_IF_ERROR(ReadSparseCheckpoint(path, &index->writer_, &index->core_, &free));
   }
-  index->free_.Add(free);
+  index->free_slots_.Add(free);
   return index;
 }
 
-StatusOr<Slot> SparseIndex::TakeSlot() {
-  if (const auto free = free_.Take()) return *free;
+StatusOr<Slot> SparseIndex::AllocateSlot() {
+  if (const auto free = free_slots_.Take()) return *free;
   const uint64_t slot = core_.slot_count.load(std::memory_order_relaxed);
   if (slot >= options_.slots_max) {
     return MakeError(Reason::kOverloaded,
@@ -75,8 +76,8 @@ StatusOr<Slot> SparseIndex::TakeSlot() {
 StatusOr<Slot> SparseIndex::Put(SparseView vector, uint64_t label) {
   VECTRON_RETURN_IF_ERROR(ValidateSparse(vector, "vector"));
   MutexLock lock(mutex_);
-  RemoveDead();
-  VECTRON_ASSIGN_OR_RETURN(const Slot slot, TakeSlot());
+  ReclaimDeleted();
+  VECTRON_ASSIGN_OR_RETURN(const Slot slot, AllocateSlot());
   const uint64_t version = core_.version.load(std::memory_order_relaxed) + 1;
   SparseCore::SlotState& state = core_.State(slot);
   state.label = label;
@@ -117,31 +118,31 @@ void SparseIndex::Delete(Slot slot) {
   state.deleted_at.store(version, std::memory_order_release);
   core_.version.store(version, std::memory_order_release);
   core_.live_count.fetch_sub(1, std::memory_order_relaxed);
-  dead_count_.fetch_add(1, std::memory_order_relaxed);
+  deleted_count_.fetch_add(1, std::memory_order_relaxed);
   std::vector<uint32_t> terms;
   DecodeTerms(state.terms, &terms);
   for (const uint32_t term : terms) {
     core_.terms.Find(term)->live_count.fetch_sub(1, std::memory_order_relaxed);
   }
-  dead_.push_back({slot, core_.epochs.Advance()});
+  deleted_slots_.push_back({slot, core_.epochs.Advance()});
 }
 
 bool SparseIndex::Consolidate() {
   MutexLock lock(mutex_);
-  const bool made_progress = RemoveDead();
+  const bool made_progress = ReclaimDeleted();
   core_.memory.Collect();
   return made_progress;
 }
 
-bool SparseIndex::RemoveDead() {
-  if (dead_.empty() || !core_.epochs.Passed(dead_.front().epoch)) return false;
+bool SparseIndex::ReclaimDeleted() {
+  if (deleted_slots_.empty() || !core_.epochs.Passed(deleted_slots_.front().epoch)) return false;
   std::vector<std::pair<uint32_t, Slot>> postings;  // Sorted by term below.
   std::vector<Slot> freed;
   std::vector<uint32_t> terms;
-  while (!dead_.empty() && postings.size() < kRemovalBatch &&
-         core_.epochs.Passed(dead_.front().epoch)) {
-    const Slot slot = dead_.front().slot;
-    dead_.pop_front();
+  while (!deleted_slots_.empty() && postings.size() < kRemovalBatch &&
+         core_.epochs.Passed(deleted_slots_.front().epoch)) {
+    const Slot slot = deleted_slots_.front().slot;
+    deleted_slots_.pop_front();
     SparseCore::SlotState& state = core_.State(slot);
     const size_t bytes = DecodeTerms(state.terms, &terms);
     core_.memory.Free(std::exchange(state.terms, nullptr), bytes);
@@ -159,10 +160,10 @@ bool SparseIndex::RemoveDead() {
     writer_.Remove(&core_.terms.Find(term)->postings, slots);
   }
   core_.memory.Collect();
-  dead_count_.fetch_sub(freed.size(), std::memory_order_relaxed);
+  deleted_count_.fetch_sub(freed.size(), std::memory_order_relaxed);
   // Reuse low slots first, so that an index that has shrunk occupies few pages.
   std::sort(freed.begin(), freed.end(), std::greater<>());
-  free_.Add(freed);
+  free_slots_.Add(freed);
   return true;
 }
 
@@ -196,7 +197,7 @@ StatusOr<SparseIndex::TermCounts> SparseIndex::CountTerms(std::span<const uint32
                                                           const SearchOptions& options) const {
   const SparseCore::View view = core_.AcquireView();
   if (options.filter_slots != nullptr || options.filter) {
-    return CountFiltered(core_, view.version, terms, options);
+    return CountTermsWithFilter(core_, view.version, terms, options);
   }
   TermCounts counts;
   counts.counts.reserve(terms.size());
@@ -224,9 +225,10 @@ Status SparseIndex::WriteCheckpoint(const VectorIndex::Snapshot& snapshot, const
 IndexStats SparseIndex::Stats() const {
   IndexStats stats;
   stats.live_count = core_.live_count.load(std::memory_order_relaxed);
-  stats.deleted_count = dead_count_.load(std::memory_order_relaxed);
+  stats.deleted_count = deleted_count_.load(std::memory_order_relaxed);
   stats.slot_count = core_.slot_count.load(std::memory_order_acquire);
-  stats.memory_bytes = core_.memory.bytes() + core_.slots.memory_bytes() - free_.released_bytes();
+  stats.memory_bytes =
+      core_.memory.bytes() + core_.slots.memory_bytes() - free_slots_.released_bytes();
   return stats;
 }
 

@@ -20,7 +20,7 @@ namespace vectron::index {
 
 struct SparseIndexOptions {
   uint64_t slots_max = kSlotsMax;       // Put fails beyond this many slots.
-  const Clock* clock = &SystemClock();  // Paces checkpoints. Must outlive the index.
+  const Clock* clock = &SystemClock();  // For rate limiting. Must outlive the index.
 };
 
 // An inverted index for exact maximum inner product search over sparse vectors. Only vectors that
@@ -53,7 +53,7 @@ class SparseIndex {
   // Deletes `slot`, which must be live. Searches that start afterwards do not return it.
   void Delete(Slot slot);
   // Performs a bounded amount of work to reclaim deleted vectors. Returns true if there was work to
-  // do. Put also does this, so only an index that receives no writes needs it.
+  // do. Put also reclaims deleted vectors, so this call is only needed when there are no new puts.
   bool Consolidate();
 
   // Returns up to k live vectors with the largest inner products, among those that share a term
@@ -87,15 +87,15 @@ class SparseIndex {
 
  private:
   class SnapshotImpl;
-  struct Dead {
+  struct DeletedSlot {
     Slot slot;
     uint64_t epoch;  // No reader can see the slot once this epoch has passed.
   };
 
-  StatusOr<Slot> TakeSlot() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  StatusOr<Slot> AllocateSlot() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Removes the postings of a batch of deleted vectors that no reader can see. Returns false if
   // there are none.
-  bool RemoveDead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool ReclaimDeleted() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const SparseIndexOptions options_;
   SparseCore core_;
@@ -103,9 +103,9 @@ class SparseIndex {
   // Held while modifying posting lists, by the apply thread or by Consolidate for one batch.
   Mutex mutex_;
   PostingWriter writer_ ABSL_GUARDED_BY(mutex_){&core_.memory};
-  std::deque<Dead> dead_ ABSL_GUARDED_BY(mutex_);  // In deletion order.
-  std::atomic<uint64_t> dead_count_{0};
-  FreeSlots free_;
+  std::deque<DeletedSlot> deleted_slots_ ABSL_GUARDED_BY(mutex_);  // In deletion order.
+  std::atomic<uint64_t> deleted_count_{0};
+  FreeSlots free_slots_;
 };
 
 }  // namespace vectron::index

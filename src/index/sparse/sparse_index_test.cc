@@ -34,7 +34,7 @@ struct IndexAndModel {
     model.Put(*slot, vector, label);
     slots.push_back(*slot);
   }
-  void DeleteAny(Random* random) {
+  void DeleteRandom(Random* random) {
     const size_t position = random->Below(slots.size());
     index.Delete(slots[position]);
     model.Delete(slots[position]);
@@ -47,7 +47,7 @@ struct IndexAndModel {
       Put(RandomSparse(shape, random), next_label = (next_label + 7919) % 1'000'003);
     }
   }
-  void ExpectSame(const SparseVector& query, const SearchOptions& options) const {
+  void ExpectSearchMatchesModel(const SparseVector& query, const SearchOptions& options) const {
     const auto hits = index.Search(query, options);
     ASSERT_TRUE(hits.ok()) << hits.status();
     EXPECT_EQ(*hits, model.Search(query, options));
@@ -78,7 +78,7 @@ TEST_P(SparseSearch, MatchesBruteForce) {
     SearchOptions options;
     options.k = i % 4 == 0 ? 100 : 5;
     if (i % 2 == 0) options.label_less = std::less<>();
-    fixture.ExpectSame(RandomSparse(GetParam().shape, &random), options);
+    fixture.ExpectSearchMatchesModel(RandomSparse(GetParam().shape, &random), options);
   }
 }
 
@@ -95,7 +95,7 @@ TEST_P(SparseSearch, RespectsFiltersAtEverySelectivity) {
       SearchOptions options;
       options.filter_slots = slots;
       if (i % 2 == 0) options.filter = [](Slot slot) { return slot % 3 != 0; };
-      fixture.ExpectSame(RandomSparse(GetParam().shape, &random), options);
+      fixture.ExpectSearchMatchesModel(RandomSparse(GetParam().shape, &random), options);
     }
     roaring_bitmap_free(slots);
   }
@@ -130,10 +130,10 @@ TEST_P(SparseSearch, MatchesModelAfterUpdates) {
   for (int round = 0; round < 8; ++round) {
     fixture.Fill(round % 2 == 0 ? 1500 : 300, GetParam().shape, &random);
     const size_t left = round == 5 ? 0 : fixture.slots.size() / 3;
-    while (fixture.slots.size() > left) fixture.DeleteAny(&random);
+    while (fixture.slots.size() > left) fixture.DeleteRandom(&random);
     ExpectMatchesModel(fixture.index, fixture.model);
     for (int i = 0; i < 10; ++i) {
-      fixture.ExpectSame(RandomSparse(GetParam().shape, &random), SearchOptions{});
+      fixture.ExpectSearchMatchesModel(RandomSparse(GetParam().shape, &random), SearchOptions{});
     }
   }
   // Slots are reused.
@@ -158,7 +158,7 @@ TEST(SparseIndexTest, ScoresAreIndependentOfSummationOrder) {
   options.label_less = std::less<>();
   for (const uint32_t k : {1, 10, 1000, 5000}) {
     options.k = k;
-    fixture.ExpectSame(query, options);
+    fixture.ExpectSearchMatchesModel(query, options);
   }
   const auto hits = fixture.index.Search(query, options);
   for (const Hit& hit : *hits) {
@@ -170,16 +170,16 @@ TEST(SparseIndexTest, CountTermsRespectsFilter) {
   Random random(8);
   IndexAndModel fixture;
   fixture.Fill(3000, {}, &random);
-  while (fixture.slots.size() > 2000) fixture.DeleteAny(&random);
+  while (fixture.slots.size() > 2000) fixture.DeleteRandom(&random);
   const std::vector<uint32_t> terms = {0, 2, 4, 10, 1'000'000'000};
   SearchOptions options;
   options.filter = [](Slot slot) { return slot % 3 == 0; };
   roaring_bitmap_t* const slots = roaring_bitmap_from_range(0, 2500, 1);
-  for (const bool both : {false, true}) {
-    if (both) options.filter_slots = slots;
+  for (const bool use_bitmap : {false, true}) {
+    if (use_bitmap) options.filter_slots = slots;
     SparseIndex::TermCounts expected{.counts = std::vector<uint64_t>(terms.size())};
     for (const auto& [slot, entry] : fixture.model.entries()) {
-      if (slot % 3 != 0 || (both && slot >= 2500)) continue;
+      if (slot % 3 != 0 || (use_bitmap && slot >= 2500)) continue;
       ++expected.live_count;
       for (const TermWeight& weight : entry.vector) {
         const auto found = std::find(terms.begin(), terms.end(), weight.term);
@@ -263,9 +263,10 @@ TEST(SparseIndexTest, MemoryOfDeletedVectorsIsFreed) {
   uint64_t postings = 0;
   for (const auto& [slot, entry] : fixture.model.entries()) postings += entry.vector.size();
   const uint64_t full = fixture.index.Stats().memory_bytes;
-  // Half of this is the overhead of about 20,000 terms with 20 postings each.
+  // About half of the 18 bytes per posting is per-term overhead, because there are about 20,000
+  // terms with only 20 postings each.
   EXPECT_LT(full, postings * 18);
-  while (!fixture.slots.empty()) fixture.DeleteAny(&random);
+  while (!fixture.slots.empty()) fixture.DeleteRandom(&random);
   EXPECT_EQ(fixture.index.Stats().deleted_count, kCount);
   while (fixture.index.Consolidate()) {
   }

@@ -61,7 +61,7 @@ uint64_t SparseSearcher::SearchWindow(uint64_t first) {
   if (non_essential_count == terms_.size()) return until;
   uint64_t next = first + kWindow;
   if (options_.filter_slots != nullptr) {
-    const uint64_t allowed_count = ListAllowed(first);
+    const uint64_t allowed_count = FillAllowedSlots(first);
     uint64_t block_count = 0;
     for (const Term& term : terms_) block_count += term.block_count;
     if (allowed_count <= block_count * kLookupsPerBlock) {
@@ -76,10 +76,10 @@ uint64_t SparseSearcher::SearchWindow(uint64_t first) {
     }
   }
   if (non_essential_count < terms_.size()) {
-    // Beyond the window, the non-essential terms stay non-essential only as far as the bounds are
-    // valid.
-    const uint64_t reached = Accumulate(first, non_essential_count);
-    next = non_essential_count == 0 ? reached : std::min(reached, until);
+    // The next window can start at the next essential posting, but not after `until`, where the
+    // bounds change and a non-essential term may become essential.
+    const uint64_t next_essential = Accumulate(first, non_essential_count);
+    next = non_essential_count == 0 ? next_essential : std::min(next_essential, until);
   }
   SearchTrace::AddCompared(candidates_.size());
   AddNonEssential(non_essential_count);
@@ -91,7 +91,7 @@ uint64_t SparseSearcher::SearchWindow(uint64_t first) {
 
 uint64_t SparseSearcher::UpdateBounds(uint64_t first) {
   uint64_t until = PostingCursor::kEnd;
-  double greatest_sum = 0;
+  double magnitude_sum = 0;
   for (Term& term : terms_) {
     term.cursor.Seek(static_cast<Slot>(first));
     const PostingCursor::BlockBounds bounds = term.cursor.BoundsUpTo(first + kWindow);
@@ -100,12 +100,12 @@ uint64_t SparseSearcher::UpdateBounds(uint64_t first) {
     const double a = term.weight * double{bounds.weight_min};
     const double b = term.weight * double{bounds.weight_max};
     term.max_score = std::max({a, b, 0.0});
-    greatest_sum += std::max(std::abs(a), std::abs(b));
+    magnitude_sum += std::max(std::abs(a), std::abs(b));
   }
   // Four times the error bound of n additions (Higham, "Accuracy and Stability of Numerical
   // Algorithms", section 4.2). This covers the difference between two sums, and bounds that are
   // added and later subtracted.
-  error_ = 2 * greatest_sum * static_cast<double>(terms_.size() + 1) *
+  error_ = 2 * magnitude_sum * static_cast<double>(terms_.size() + 1) *
            std::numeric_limits<double>::epsilon();
   UpdateThreshold();
   if (best_.size() < options_.k) return until;
@@ -124,7 +124,7 @@ size_t SparseSearcher::CountNonEssential() const {
   return count;
 }
 
-uint64_t SparseSearcher::ListAllowed(uint64_t first) {
+uint64_t SparseSearcher::FillAllowedSlots(uint64_t first) {
   allowed_.fill(0);
   uint64_t count = 0;
   for (; next_allowed_.has_value && next_allowed_.current_value < first + kWindow;
@@ -148,8 +148,8 @@ uint64_t SparseSearcher::Accumulate(uint64_t first, size_t from) {
       touched_[offset / 64] |= uint64_t{1} << (offset % 64);
     }));
   }
-  double rest = 0;
-  for (size_t i = 0; i < from; ++i) rest += terms_[i].max_score;
+  double remaining_bound = 0;
+  for (size_t i = 0; i < from; ++i) remaining_bound += terms_[i].max_score;
   candidates_.clear();
   for (size_t word = 0; word < touched_.size(); ++word) {
     const uint64_t allowed_bits = options_.filter_slots != nullptr ? allowed_[word] : ~uint64_t{0};
@@ -157,7 +157,7 @@ uint64_t SparseSearcher::Accumulate(uint64_t first, size_t from) {
       const auto bit = static_cast<uint64_t>(std::countr_zero(bits));
       const uint64_t offset = word * 64 + bit;
       const double sum = std::exchange(sums_[offset], 0);
-      if (!(allowed_bits >> bit & 1) || CanPrune(sum + rest)) continue;
+      if (!(allowed_bits >> bit & 1) || CanPrune(sum + remaining_bound)) continue;
       candidates_.push_back({static_cast<Slot>(first + offset), true, sum});
     }
   }
@@ -165,13 +165,13 @@ uint64_t SparseSearcher::Accumulate(uint64_t first, size_t from) {
 }
 
 void SparseSearcher::AddNonEssential(size_t count) {
-  double rest = 0;
-  for (size_t i = 0; i < count; ++i) rest += terms_[i].max_score;
+  double remaining_bound = 0;
+  for (size_t i = 0; i < count; ++i) remaining_bound += terms_[i].max_score;
   // Process the terms with the highest bounds first, to prune candidates early.
   for (size_t i = count; i-- > 0 && !candidates_.empty();) {
     if (!ChargeWork(candidates_.size() * work::kStep)) return candidates_.clear();
     Term& term = terms_[i];
-    rest -= term.max_score;
+    remaining_bound -= term.max_score;
     size_t kept_count = 0;
     for (Candidate& candidate : candidates_) {
       const Posting* const posting = term.cursor.Find(candidate.slot);
@@ -179,13 +179,14 @@ void SparseSearcher::AddNonEssential(size_t count) {
         candidate.sum += term.weight * double{posting->weight};
         candidate.has_term = true;
       }
-      if (!CanPrune(candidate.sum + rest)) candidates_[kept_count++] = candidate;
+      if (!CanPrune(candidate.sum + remaining_bound)) candidates_[kept_count++] = candidate;
     }
     candidates_.resize(kept_count);
   }
 }
 
-// A sum that rounds to less than the worst hit's score can neither beat nor tie it.
+// Sets the pruning threshold. A sum below it rounds to a float less than the score of the worst hit
+// in best_, so it can neither beat nor tie that hit.
 void SparseSearcher::UpdateThreshold() {
   if (best_.size() < options_.k) {
     threshold_ = -kInfinity;

@@ -42,7 +42,7 @@ class SparseSearcher {
   };
   struct Candidate {
     Slot slot = 0;
-    bool has_term = false;
+    bool has_term = false;  // Whether the vector contains at least one query term.
     double sum = 0;
   };
 
@@ -53,12 +53,12 @@ class SparseSearcher {
   uint64_t UpdateBounds(uint64_t first);
   // Fills allowed_ with the window's slots that are in the filter bitmap, starting at
   // next_allowed_. Returns their number.
-  uint64_t ListAllowed(uint64_t first);
+  uint64_t FillAllowedSlots(uint64_t first);
   // Returns the length of the longest prefix of terms_, which is sorted by max_score, that cannot
   // produce a hit on its own.
   size_t CountNonEssential() const;
   // Accumulates the scores of terms [from, ...) and collects the vectors that can still become hits
-  // as candidates.
+  // as candidates. Returns a lower bound on the slot of these terms' next posting after the window.
   uint64_t Accumulate(uint64_t first, size_t from);
   // Adds the contributions of terms [0, count) to the candidates and drops those that cannot be
   // hits.
@@ -67,6 +67,7 @@ class SparseSearcher {
   // Returns true if a vector whose score is at most `max_score` cannot be a hit.
   bool CanPrune(double max_score) const { return max_score < threshold_; }
   void UpdateThreshold();
+  // Adds `candidate` to best_ if it is visible, passes the filter and is in the top k so far.
   void Offer(const Candidate& candidate);
   // Returns the score summed in term order, independent of the order in which the search processed
   // the terms.
@@ -79,9 +80,9 @@ class SparseSearcher {
 
   SparseView query_;
   std::vector<Term> terms_;
-  // Bound on the difference between two summation orders in the current window.
+  // Bound on how much a score in the current window can vary with the order of summation.
   double error_ = 0;
-  double threshold_ = 0;
+  double threshold_ = 0;  // Scores below this are pruned.
   std::array<double, kWindow> sums_{};
   Bits touched_{};  // Slots that have an entry in sums_.
   Bits allowed_{};  // Slots in the filter bitmap, if there is one.

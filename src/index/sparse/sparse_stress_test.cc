@@ -27,7 +27,7 @@ constexpr size_t kPoints = 3000;
 constexpr uint32_t kCommonTerm = 0;
 
 // Each version of a point has a distinct score for the common term. Its other terms are random.
-SparseVector VersionOf(uint64_t point, uint64_t version, Random* random) {
+SparseVector MakeVersionedVector(uint64_t point, uint64_t version, Random* random) {
   SparseVector vector = {{kCommonTerm, static_cast<float>(point * 1000 + version % 1000 + 1)}};
   for (const TermWeight& entry : RandomSparse({.vocabulary = 500, .terms_max = 12}, random)) {
     if (entry.term != kCommonTerm) vector.push_back(entry);
@@ -44,7 +44,7 @@ TEST(SparseStress, ReplacedVectorIsNeverMissed) {
   std::vector<SparseVector> vectors(kPoints);
   std::vector<uint64_t> labels(kPoints);
   for (uint64_t point = 0; point < kPoints; ++point) {
-    vectors[point] = VersionOf(point, 0, &random);
+    vectors[point] = MakeVersionedVector(point, 0, &random);
     labels[point] = LabelFor(point, 0);
     slots[point] = index.Put(vectors[point], labels[point]).value();
   }
@@ -98,7 +98,7 @@ TEST(SparseStress, ReplacedVectorIsNeverMissed) {
   });
   for (uint64_t version = 1; version < 20'000 || searches < 20 || checkpoints < 3; ++version) {
     const uint64_t point = random.Below(kPoints);
-    vectors[point] = VersionOf(point, version, &random);
+    vectors[point] = MakeVersionedVector(point, version, &random);
     labels[point] = LabelFor(point, version);
     const auto slot = index.Put(vectors[point], labels[point]);
     ASSERT_TRUE(slot.ok()) << slot.status();

@@ -10,7 +10,7 @@ namespace vectron::index {
 namespace {
 
 template <typename Take>
-void ForEachByte(uint64_t value, Take&& take) {
+void ForEachVarintByte(uint64_t value, Take&& take) {
   for (; value >= 0x80; value >>= 7) take(static_cast<uint8_t>(value | 0x80));
   take(static_cast<uint8_t>(value));
 }
@@ -19,11 +19,11 @@ void ForEachByte(uint64_t value, Take&& take) {
 // previous one.
 template <typename Take>
 void ForEachEncodedByte(std::span<const uint32_t> terms, Take&& take) {
-  ForEachByte(terms.size(), take);
-  uint32_t before = 0;
+  ForEachVarintByte(terms.size(), take);
+  uint32_t previous = 0;
   for (const uint32_t term : terms) {
-    ForEachByte(term - before, take);
-    before = term;
+    ForEachVarintByte(term - previous, take);
+    previous = term;
   }
 }
 
@@ -83,8 +83,8 @@ size_t DecodeTerms(const uint8_t* from, std::vector<uint32_t>* terms) {
     }
   };
   terms->resize(next());
-  uint32_t before = 0;
-  for (uint32_t& term : *terms) term = before += static_cast<uint32_t>(next());
+  uint32_t previous = 0;
+  for (uint32_t& term : *terms) term = previous += static_cast<uint32_t>(next());
   return static_cast<size_t>(at - from);
 }
 

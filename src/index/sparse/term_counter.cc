@@ -9,9 +9,9 @@
 
 namespace vectron::index {
 
-StatusOr<SparseIndex::TermCounts> CountFiltered(const SparseCore& core, uint64_t version,
-                                                std::span<const uint32_t> terms,
-                                                const SearchOptions& options) {
+StatusOr<SparseIndex::TermCounts> CountTermsWithFilter(const SparseCore& core, uint64_t version,
+                                                       std::span<const uint32_t> terms,
+                                                       const SearchOptions& options) {
   const uint64_t slot_count = core.slot_count.load(std::memory_order_acquire);
   // Evaluate the filter once per vector rather than once per posting.
   std::vector<bool> matches_filter(slot_count);

@@ -11,8 +11,8 @@ namespace vectron::index {
 
 // Implements SparseIndex::CountTerms with a filter, as of `version`, for which the caller must hold
 // a view.
-StatusOr<SparseIndex::TermCounts> CountFiltered(const SparseCore& core, uint64_t version,
-                                                std::span<const uint32_t> terms,
-                                                const SearchOptions& options);
+StatusOr<SparseIndex::TermCounts> CountTermsWithFilter(const SparseCore& core, uint64_t version,
+                                                       std::span<const uint32_t> terms,
+                                                       const SearchOptions& options);
 
 }  // namespace vectron::index
