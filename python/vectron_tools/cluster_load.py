@@ -71,7 +71,7 @@ class Load:
         self.requests.sort(key=lambda request: request.end)
         return self
 
-    def gap(self, kind, begin, end):
+    def longest_gap(self, kind, begin, end):
         """Returns the longest interval in [begin, end] without a successful `kind` request."""
         with self._lock:
             times = sorted(
@@ -82,10 +82,10 @@ class Load:
         times = [begin, *times, end]
         return max(after - before for before, after in zip(times, times[1:]))
 
-    def longest(self, kind, begin, end, without=None):
+    def max_latency(self, kind, begin, end, excluded_node=None):
         """Returns the highest latency among requests in flight during [begin, end].
 
-        Requests served by the node `without`, such as a paused one, are ignored.
+        Requests served by `excluded_node`, such as a paused one, are ignored.
         """
         with self._lock:
             return max(
@@ -95,7 +95,7 @@ class Load:
                     if request.kind == kind
                     and request.end >= begin
                     and request.begin <= end
-                    and (without is None or self.nodes[request.node] is not without)
+                    and (excluded_node is None or self.nodes[request.node] is not excluded_node)
                 ),
                 default=0.0,
             )

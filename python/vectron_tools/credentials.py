@@ -27,7 +27,7 @@ class Credentials:
         self._run("--renew")
 
     def environment(self):
-        """Returns the settings of both a server and its clients."""
+        """Returns the environment variables that configure both servers and clients."""
         return {
             "VECTRON_API_KEY": self.api_key,
             "VECTRON_CA_CERT": str(self.ca_cert),

@@ -112,7 +112,7 @@ def test_workload_detects_stale_reads_and_lost_writes():
                 raise RequestError("rejected")
             self.ids.update(request)
 
-        def existing(self, ids, timeout_s):
+        def existing_ids(self, ids, timeout_s):
             return self.ids.intersection(ids)
 
     store = Store()

@@ -98,8 +98,8 @@ class Bench:
             raise BenchFailed(f"{name}: incorrect response: {load.incorrect[0]}")
         paused = node if name == "pause" else None
         measured = {
-            "write_s": load.longest("write", begin, end, paused),
-            "search_s": load.longest("search", begin, end, paused),
+            "write_s": load.max_latency("write", begin, end, paused),
+            "search_s": load.max_latency("search", begin, end, paused),
             "failed": len(load.failures),
             "requests": len(load.requests),
             "errors": sorted({request.error for request in load.failures})[:5],

@@ -23,7 +23,7 @@ class _Abort(BaseException):
 
 @contextlib.contextmanager
 def _watchdog(find_problem):
-    """Raises _Abort in the main thread, wherever it waits, once `find_problem()` returns a text."""
+    """Polls `find_problem()` on SIGALRM; raises _Abort in the main thread if it reports one."""
 
     def check(*_):
         if problem := find_problem():
@@ -109,7 +109,7 @@ class Runner:
         except (_Abort, Exception) as error:
             if not isinstance(error, _Abort | CompareError | OSError):
                 traceback.print_exc()
-            # A crashed server explains a failed request better than the request's own error.
+            # Prefer reporting the root cause, such as a server crash, over the request's error.
             return {"status": "failed", "reason": self._find_problem() or str(error) or repr(error)}
 
     def _disk_is_full(self):
@@ -120,7 +120,7 @@ class Runner:
             return "the disk is full"
         if time.monotonic() > deadline:
             return f"timed out after {self._profile.cell_timeout:g} s (--cell-timeout)"
-        return self._deployment and self._deployment.crash()
+        return self._deployment and self._deployment.describe_crash()
 
     def _measure(self, cell):
         if cell.experiment == "operations":

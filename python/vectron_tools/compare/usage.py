@@ -26,7 +26,7 @@ def _machine_cpu_s():
 
 
 class Usage:
-    """Measures while the context is open and leaves a JSON object in `result`.
+    """Context manager that measures CPU and memory use and stores it as a dict in `result`.
 
     `pids` are the servers' processes. If there are none, the servers are remote and their
     figures are None. A process that exits counts up to its last sample. `memory` samples the

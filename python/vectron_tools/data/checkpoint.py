@@ -1,4 +1,4 @@
-"""Files that survive a crash at any point: checkpoints and the log of skipped rows."""
+"""Crash-safe files: checkpoints and the log of skipped rows."""
 
 import contextlib
 import hashlib
@@ -45,9 +45,9 @@ def digest(value):
 
 
 class SkipLog:
-    """A JSONL file of skipped rows in source order. It is created for the first such row.
+    """A JSONL file of skipped rows in source order. It is created on the first append.
 
-    Opening it discards all but `size_bytes`, because rows after the checkpoint are read again.
+    Opening it truncates it to `size_bytes`, because rows after the checkpoint are read again.
     """
 
     def __init__(self, path, size_bytes):

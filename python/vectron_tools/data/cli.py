@@ -18,7 +18,7 @@ from vectron_tools.data.loader import Loader, LoadOptions
 from vectron_tools.data.source import METRICS, FileSource, InputFile, find_files
 
 
-def _integer(low, high):
+def _integer_in_range(low, high):
     def integer(text):
         if not low <= int(text) <= high:
             raise argparse.ArgumentTypeError(f"must be from {low} to {high}")
@@ -70,14 +70,14 @@ def _add_command(commands, name, run, description):
     server.add_argument(
         "--retry-seconds",
         metavar="N",
-        type=_integer(0, 86_400),
+        type=_integer_in_range(0, 86_400),
         default=300,
         help="how long to retry a request after transient errors (default: 300)",
     )
     parser.add_argument(
         "--batch-size",
         metavar="N",
-        type=_integer(1, 10_000),
+        type=_integer_in_range(1, 10_000),
         default=1000,
         help="maximum number of points per request (default: 1000)",
     )
@@ -102,12 +102,17 @@ def _add_load_options(parser):
     add(
         "--parallel",
         metavar="N",
-        type=_integer(1, 64),
+        type=_integer_in_range(1, 64),
         default=4,
         help="number of requests in flight (default: 4)",
     )
-    add("--shards", metavar="N", type=_integer(1, 1024), help="shards of a new collection")
-    add("--replication-factor", metavar="N", type=_integer(1, 7), help="replicas per new shard")
+    add("--shards", metavar="N", type=_integer_in_range(1, 1024), help="shards of a new collection")
+    add(
+        "--replication-factor",
+        metavar="N",
+        type=_integer_in_range(1, 7),
+        help="replicas per new shard",
+    )
 
 
 def _parser():
@@ -147,7 +152,7 @@ def _parser():
     command.add_argument(
         "--part-bytes",
         metavar="N",
-        type=_integer(1, 1 << 30),
+        type=_integer_in_range(1, 1 << 30),
         default=128 << 20,
         help="approximate size of the points in one file, before compression (default: 128 MiB)",
     )
@@ -207,7 +212,10 @@ def _load(args, jobs):
 
 
 def _vector_columns(values):
-    """A column without a name is the unnamed vector if it is the only one."""
+    """Parses the --vector values into a dict from vector name to column.
+
+    Without NAME=, the vector is named after its column, or is unnamed if it is the only vector.
+    """
     columns = {}
     for value in values:
         name, has_name, column = value.partition("=")

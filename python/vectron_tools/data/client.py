@@ -116,7 +116,7 @@ class RestClient:
         )
 
 
-def _request_failed(address, error):
+def _convert_rpc_error(address, error):
     info = error_details_pb2.ErrorInfo()
     if status := rpc_status.from_call(error):
         for detail in status.details:
@@ -131,7 +131,7 @@ def _request_failed(address, error):
 
 
 def _declare_vectors_as_bytes(file):
-    """Packed floats are encoded like bytes. As bytes, they are copied instead of converted."""
+    """Retypes packed float fields as bytes (same wire format) to avoid converting each float."""
     packed = {("Point", "vector"), ("Record", "vector"), ("NamedVector", "values")}
     for message in file.message_type:
         for field in message.field:
@@ -168,7 +168,7 @@ class GrpcClient:
         self._methods = self._pool.FindServiceByName(_SERVICE).methods_by_name
 
     def close(self):
-        """Fails the requests in flight."""
+        """Closes all channels. Requests in flight fail without being retried."""
         self._retrier.cancel()
         for channel in self._channels:
             channel.close()
@@ -187,12 +187,12 @@ class GrpcClient:
             try:
                 return stub(data, timeout=TIMEOUT_S, metadata=self._metadata)
             except grpc.RpcError as error:
-                raise _request_failed(self.address, error) from None
+                raise _convert_rpc_error(self.address, error) from None
 
         return self._retrier.run(attempt)
 
     def write(self, method, request):
-        """Sends an idempotent write. Its session keeps a delayed attempt from applying twice."""
+        """Sends an idempotent write. The server deduplicates retries by session and sequence."""
         try:
             return self._call_in_session(method, request)
         except RequestFailed as error:
@@ -235,7 +235,7 @@ class GrpcClient:
         try:
             (response,) = stub(iter([request]), timeout=TIMEOUT_S, metadata=self._metadata)
         except grpc.RpcError as error:
-            raise _request_failed(self.address, error) from None
+            raise _convert_rpc_error(self.address, error) from None
         if not response.HasField("file_descriptor_response"):
             raise RequestFailed(f"the server does not implement {_SERVICE}")
         return response.file_descriptor_response.file_descriptor_proto

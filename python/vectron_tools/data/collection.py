@@ -15,7 +15,7 @@ from vectron_tools.data.errors import RequestFailed, TransferError, print_status
 from vectron_tools.data.points import Multi, Point, Sparse
 
 _ID_SET_PAGE_SIZE = 10_000
-_EVERYTHING = {"payload": True, "vectors": True}
+_SELECT_ALL = {"payload": True, "vectors": True}
 
 
 class Settings(msgspec.Struct):
@@ -28,12 +28,12 @@ class Settings(msgspec.Struct):
 
     @property
     def vector_configs(self):
-        """Empty for a collection that stores only payloads, whose `config` omits the member."""
+        """The vector configurations. Empty for a collection that stores only payloads."""
         return self.config.get("vectors", [])
 
 
 def allowed_page_size(strict_mode, requested):
-    """Returns how many of `requested` items a scroll may request."""
+    """Returns the page size `requested`, capped by strict mode's max_query_limit."""
     limit = strict_mode.get("enabled") and strict_mode.get("max_query_limit")
     return min(requested, limit or requested)
 
@@ -103,21 +103,21 @@ class Collection:
     def unique_id(self):
         """Returns a value that changes if the collection is recreated, or None if it is absent."""
         try:
-            found = self._describe()
+            description = self._describe()
         except RequestFailed as error:
             if error.reason == "COLLECTION_NOT_FOUND":
                 return None
             raise
-        return f"{found.id}-{found.created_at_ms}"
+        return f"{description.id}-{description.created_at_ms}"
 
     def settings(self):
-        found = self._describe()
-        found.config.ClearField("name")
+        description = self._describe()
+        description.config.ClearField("name")
         return Settings(
-            config=json_format.MessageToDict(found.config, preserving_proto_field_name=True),
+            config=json_format.MessageToDict(description.config, preserving_proto_field_name=True),
             payload_indexes=payload_indexes(self._rest.call("GET", self._path)),
-            metadata=found.metadata,
-            strict_mode=msgspec.json.decode(found.strict_mode or "{}"),
+            metadata=description.metadata,
+            strict_mode=msgspec.json.decode(description.strict_mode or "{}"),
         )
 
     def create(self, config):
@@ -129,7 +129,7 @@ class Collection:
         try:
             self._grpc.call("CreateCollection", request)
         except RequestFailed as error:
-            if error.reason != "COLLECTION_EXISTS":  # An attempt with an unknown outcome succeeded.
+            if error.reason != "COLLECTION_EXISTS":  # An earlier attempt may have created it.
                 raise
 
     def set_indexes_and_metadata(self, settings):
@@ -174,12 +174,12 @@ class Collection:
     def get(self, ids):
         """Returns the points that exist, by id."""
         ids = list(map(_encode_id, ids))
-        response = self._grpc.call("GetVectors", collection=self.name, ids=ids, select=_EVERYTHING)
+        response = self._grpc.call("GetVectors", collection=self.name, ids=ids, select=_SELECT_ALL)
         return {point.id: point for point in self._decode(response.points)}
 
     def scroll(self, first_id, page_size):
         """Yields (points, first id of the next page or None), from `first_id` or the start."""
-        for page in self._pages("Scroll", first_id, page_size, select=_EVERYTHING):
+        for page in self._pages("Scroll", first_id, page_size, select=_SELECT_ALL):
             next_id = _decode_id(page.next) if page.HasField("next") else None
             yield self._decode(page.points), next_id
 

@@ -4,7 +4,7 @@ import dataclasses
 
 from vectron_tools.data.errors import TransferError
 
-# If this is the only column left for the payload, it holds the payload itself and not one field.
+# If the only payload column has this name, its value is the whole payload instead of one field.
 PAYLOAD_COLUMN = "payload"
 
 

@@ -128,10 +128,10 @@ def kill_under_load(cluster, reader, preloaded, stored_s, print_status):
     return Outcome(
         points=points,
         stored_s=stored_s,
-        write_gap_s=load.gap("write", *span),
-        search_gap_s=load.gap("search", *span),
-        slowest_write_s=load.longest("write", *span),
-        slowest_search_s=load.longest("search", *span),
+        write_gap_s=load.longest_gap("write", *span),
+        search_gap_s=load.longest_gap("search", *span),
+        slowest_write_s=load.max_latency("write", *span),
+        slowest_search_s=load.max_latency("search", *span),
         failed=len(load.failures),
         successes=[
             (request.end - killed, request.kind) for request in load.requests if not request.error

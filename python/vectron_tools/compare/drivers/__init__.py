@@ -139,7 +139,7 @@ class Driver(abc.ABC):
         """Returns the integer ids in a search response."""
 
     @abc.abstractmethod
-    def existing(self, ids, timeout_s):
+    def existing_ids(self, ids, timeout_s):
         """Returns the subset of `ids` that exist, using a strongly consistent or quorum read."""
 
     @abc.abstractmethod
@@ -157,6 +157,6 @@ class Driver(abc.ABC):
     def deregister(self, node, control_nodes):
         """Removes a killed node from service discovery, if that speeds up its restart."""
 
-    def busiest(self, nodes):
+    def busiest_node(self, nodes):
         """Returns the data node whose failure has the most impact. Defaults to the last node."""
         return nodes[-1]

@@ -159,7 +159,7 @@ class MilvusDriver(Driver):
     def result_ids(self, response):
         return response.results.ids.int_id.data
 
-    def existing(self, ids, timeout_s):
+    def existing_ids(self, ids, timeout_s):
         return set(self._query(f"id in {list(ids)}", "id", timeout_s))
 
     def change_schema(self, text, timeout_s):

@@ -68,7 +68,7 @@ class QdrantDriver(Driver):
     def result_ids(self, response):
         return [point["id"] for point in response["points"]]
 
-    def existing(self, ids, timeout_s):
+    def existing_ids(self, ids, timeout_s):
         points = self._call("POST", "/points?consistency=majority", {"ids": list(ids)}, timeout_s)
         return {point["id"] for point in points}
 

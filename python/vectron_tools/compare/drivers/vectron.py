@@ -113,7 +113,7 @@ class VectronDriver(Driver):
     def result_ids(self, response):
         return [point.id.number for point in _decode("Search", response).results[0].points]
 
-    def existing(self, ids, timeout_s):
+    def existing_ids(self, ids, timeout_s):
         ids = [{"number": number} for number in ids]
         response = self._call("GetVectors", timeout_s, collection=self.collection, ids=ids)
         return {point.id.number for point in response.points}
@@ -137,7 +137,7 @@ class VectronDriver(Driver):
     def is_control_leader(self, node):
         return gauge_is_set(node, "vectron_placement_leader")
 
-    def busiest(self, nodes):
+    def busiest_node(self, nodes):
         """Returns the worker that leads the most shards."""
         status = self._call("ClusterStatus")
         leaders = collections.Counter(

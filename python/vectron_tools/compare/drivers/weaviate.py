@@ -111,7 +111,7 @@ class WeaviateDriver(Driver):
             for result in search_get_pb2.SearchReply.FromString(response).results
         ]
 
-    def existing(self, ids, timeout_s):
+    def existing_ids(self, ids, timeout_s):
         # A filter finds many ids at once but reads one replica. Only GET reads from a quorum.
         found = set()
         if len(ids) > 1:

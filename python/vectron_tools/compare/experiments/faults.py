@@ -73,7 +73,7 @@ class Workload:
 
     def read(self, _index):
         """Reads the most recently acknowledged id and returns True if the response is stale."""
-        return not self._driver.existing(self.acknowledged[-1:] or [0], REQUEST_TIMEOUT_S)
+        return not self._driver.existing_ids(self.acknowledged[-1:] or [0], REQUEST_TIMEOUT_S)
 
     def schema(self, index):
         self._schema_driver.change_schema(str(self._first_id + index), REQUEST_TIMEOUT_S)
@@ -90,7 +90,7 @@ class Workload:
             ids = sorted(missing)
             try:
                 for start in range(0, len(ids), 500):
-                    missing -= self._driver.existing(ids[start : start + 500], 30)
+                    missing -= self._driver.existing_ids(ids[start : start + 500], 30)
             except RequestError:
                 if expired:
                     return None
@@ -103,7 +103,7 @@ def _choose_victim(deployment, driver, fault):
     leader = next(filter(driver.is_control_leader, deployment.nodes("control")), None)
     if leader is None or fault == "control":
         return leader
-    return driver.busiest([node for node in deployment.nodes("data") if node != leader])
+    return driver.busiest_node([node for node in deployment.nodes("data") if node != leader])
 
 
 def _run_with_fault(deployment, workload, victim, profile):
@@ -176,7 +176,7 @@ def measure(deployment, driver, schema_driver, data, cell, profile):
     kinds = ("none", *FAULTS)
     number = cell.repetition * len(kinds) + kinds.index(cell.fault)
     workload = Workload(driver, schema_driver, data, cell.size + number * _IDS_PER_CELL)
-    wait_for("a first read", lambda: driver.existing([0], REQUEST_TIMEOUT_S))
+    wait_for("a first read", lambda: driver.existing_ids([0], REQUEST_TIMEOUT_S))
     with Usage(deployment.pids()) as usage:
         samples, fault_time = _run_with_fault(deployment, workload, victim, profile)
     if not workload.acknowledged:

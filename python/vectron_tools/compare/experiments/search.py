@@ -79,7 +79,7 @@ def measure(deployment, driver, data, cell, profile):
         return one_pass(ef, count) if passes == 1 else run(ef, passes * count)
 
     def ef_for_recall(target):
-        """Estimates ef from the sample_count, then raises it until all queries reach `target`."""
+        """Estimates ef on a query sample, then raises it until overall recall reaches `target`."""
         ef = smallest_ef(lambda ef: one_pass(ef, sample_count)["recall"], target)
         while ef and throughput(ef)["recall"] < target:
             ef = ef + ef // 10 if ef < _EF_MAX else None

@@ -8,7 +8,7 @@ from .. import SYSTEMS
 FAULT_NAMES = {"none": "no fault", "control": "control leader killed", "data": "data node killed"}
 
 
-def measured(document, experiment):
+def successful_cells(document, experiment):
     """Returns an experiment's successful cells in presentation order."""
     return sorted(
         (
@@ -38,7 +38,7 @@ def system(cell):
     return cell["system"].title()
 
 
-def versioned(cell):
+def system_and_version(cell):
     return f"{system(cell)} {cell['configuration']['version']}"
 
 

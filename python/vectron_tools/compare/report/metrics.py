@@ -5,7 +5,7 @@ import statistics
 from dataclasses import dataclass
 
 from ..plan import REFERENCE_LOAD
-from .cells import fault, group_by, load, measured, recovery_s, scale, system
+from .cells import fault, group_by, load, successful_cells, recovery_s, scale, system
 
 
 @dataclass(frozen=True)
@@ -30,7 +30,7 @@ def vectron_loses(group):
 
 
 def _ingestion(document):
-    for cell in measured(document, "ingestion"):
+    for cell in successful_cells(document, "ingestion"):
         run = cell["result"]
         reference = (cell["clients"], cell["batch"]) == REFERENCE_LOAD
         figures = [
@@ -55,7 +55,7 @@ def _ingestion(document):
 
 
 def _search(document):
-    for cell in measured(document, "search"):
+    for cell in successful_cells(document, "search"):
         for recall, runs in cell["result"]["settings"].items():
             if recall == "default":
                 continue  # The defaults differ in recall, so their speeds are not comparable.
@@ -79,7 +79,7 @@ def _search(document):
 
 
 def _faults(document):
-    cells = [cell for cell in measured(document, "faults") if cell["fault"] != "none"]
+    cells = [cell for cell in successful_cells(document, "faults") if cell["fault"] != "none"]
     for group in group_by(cells, lambda c: (scale(c), fault(c), system(c))).values():
         cell, runs = group[0], [cell["result"] for cell in group]
         prefix = fault(cell).capitalize()
@@ -106,7 +106,7 @@ def _faults(document):
 
 
 def _operations(document):
-    for cell in measured(document, "operations"):
+    for cell in successful_cells(document, "operations"):
         result = cell["result"] | (cell["result"]["separate_roles"] or {})
         yield Metric(
             "Pods for high availability (Vectron with separate roles)",

@@ -15,7 +15,7 @@ from .cells import (
     scale,
     searches_per_cpu_s,
     system,
-    versioned,
+    system_and_version,
 )
 
 # From the Okabe-Ito palette, which colour-blind readers can distinguish.
@@ -40,7 +40,7 @@ def _log_scale(panel, label, steps=(1, 2, 5)):
 
 
 def _style(cell):
-    return {"color": _COLOURS[cell["system"]], "label": versioned(cell)}
+    return {"color": _COLOURS[cell["system"]], "label": system_and_version(cell)}
 
 
 def _png(figure):
@@ -117,7 +117,7 @@ def latency(cells):
 
 def availability(cells):
     """Plots every request of the repetition with the median recovery time."""
-    systems, faults = group_by(cells, versioned), list(group_by(cells, fault))
+    systems, faults = group_by(cells, system_and_version), list(group_by(cells, fault))
     figure, axes = _grid(len(systems), len(faults), 2.4, sharex="col", sharey=True)
     for row, (name, group) in zip(axes, systems.items()):
         for title, runs in group_by(group, fault).items():

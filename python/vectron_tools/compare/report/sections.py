@@ -11,22 +11,22 @@ from .cells import (
     group_by,
     layouts,
     load,
-    measured,
     recovery_s,
     scale,
     searches_per_cpu_s,
+    successful_cells,
     system,
-    versioned,
+    system_and_version,
 )
 from .metrics import metrics, vectron_loses
 
-_MARKS = {
+_FOOTNOTES = {
     "generator_limited": ("†", "The load generator limited this run."),
     "machine_busy": ("‡", "Other programs used over a quarter of the machine during this run."),
 }
 
 
-def _number(value, unit=1):
+def _format_number(value, unit=1):
     if value is None:
         return "–"
     if math.isinf(value):
@@ -35,12 +35,14 @@ def _number(value, unit=1):
     return f"{scaled:,.0f}" if scaled >= 100 else f"{scaled:.3g}"
 
 
-def _marks(*runs):
-    return "".join(mark for field, (mark, _) in _MARKS.items() if any(run[field] for run in runs))
+def _footnote_marks(*runs):
+    return "".join(
+        mark for field, (mark, _) in _FOOTNOTES.items() if any(run[field] for run in runs)
+    )
 
 
 def _table(rows):
-    """Formats dictionaries with equal keys as a table, followed by notes for its marks."""
+    """Formats dictionaries with equal keys as a table, followed by footnotes for the marks it uses."""
     lines = [rows[0].keys(), ["---"] * len(rows[0]), *(row.values() for row in rows)]
     text = "\n".join(
         "| "
@@ -48,7 +50,7 @@ def _table(rows):
         + " |"
         for line in lines
     )
-    notes = " ".join(f"{mark} {note}" for mark, note in _MARKS.values() if mark in text)
+    notes = " ".join(f"{mark} {note}" for mark, note in _FOOTNOTES.values() if mark in text)
     return f"{text}\n\n{notes}".strip()
 
 
@@ -59,14 +61,14 @@ def _metric_table(groups):
         [
             {"": group[0].title}
             | blank
-            | {m.system: _number(m.value) + _marks(*m.runs) for m in group}
+            | {m.system: _format_number(m.value) + _footnote_marks(*m.runs) for m in group}
             for group in groups
         ]
     )
 
 
 def _configurations(cells):
-    configurations = {versioned(cell): cell["configuration"] for cell in cells}
+    configurations = {system_and_version(cell): cell["configuration"] for cell in cells}
     return _table(
         [
             {
@@ -88,16 +90,16 @@ def _ingestion_rows(cells):
         yield {
             "Clients × batch": load(cell)
             + (f" ({active} active)" if active < cell["clients"] else ""),
-            "System": system(cell) + _marks(run),
-            "Last ack, s": _number(run["acknowledged_s"]),
-            "Acked/s": _number(cell["size"] / run["acknowledged_s"]),
-            "Indexed, s": _number(run["indexed_s"]),
-            "Indexed/s": _number(cell["size"] / run["indexed_s"]),
-            "CPU, s": _number(run["server_cpu_s"]),
-            "Peak memory, MB": _number(run["peak_memory_bytes"], 1e6),
-            "Disk, MB": _number(run["disk_bytes"], 1e6),
+            "System": system(cell) + _footnote_marks(run),
+            "Last ack, s": _format_number(run["acknowledged_s"]),
+            "Acked/s": _format_number(cell["size"] / run["acknowledged_s"]),
+            "Indexed, s": _format_number(run["indexed_s"]),
+            "Indexed/s": _format_number(cell["size"] / run["indexed_s"]),
+            "CPU, s": _format_number(run["server_cpu_s"]),
+            "Peak memory, MB": _format_number(run["peak_memory_bytes"], 1e6),
+            "Disk, MB": _format_number(run["disk_bytes"], 1e6),
             "Retries": run["retries"],
-            "Generator CPU, s": _number(run["generator_cpu_s"]),
+            "Generator CPU, s": _format_number(run["generator_cpu_s"]),
         }
 
 
@@ -106,16 +108,16 @@ def _search_rows(cells):
         for setting, runs in cell["result"]["settings"].items():
             for run in (*runs["open_loop"], runs["closed_loop"]):
                 row = {
-                    "System": system(cell) + _marks(run),
+                    "System": system(cell) + _footnote_marks(run),
                     "Setting": f"recall {setting}, ef {run['ef']}" if run["ef"] else setting,
-                    "Offered QPS": _number(run["rate"]) if run["rate"] else "closed loop",
-                    "Achieved QPS": _number(run["qps"]),
-                    "p50, ms": _number(run["p50_ms"] or math.inf),
-                    "p99, ms": _number(run["p99_ms"] or math.inf),
+                    "Offered QPS": _format_number(run["rate"]) if run["rate"] else "closed loop",
+                    "Achieved QPS": _format_number(run["qps"]),
+                    "p50, ms": _format_number(run["p50_ms"] or math.inf),
+                    "p99, ms": _format_number(run["p99_ms"] or math.inf),
                     "Recall@10": f"{run['recall']:.3f}",
                     "Failed": f"{run['failed']:,} / {run['requests']:,}",
-                    "Server cores": _number(run["server_cpu_s"], run["seconds"]),
-                    "Searches per CPU second": _number(searches_per_cpu_s(run)),
+                    "Server cores": _format_number(run["server_cpu_s"], run["seconds"]),
+                    "Searches per CPU second": _format_number(searches_per_cpu_s(run)),
                     "Generator cores": f"{run['generator_cpu_s'] / run['seconds']:.2f}",
                 }
                 yield row
@@ -126,11 +128,11 @@ def _search_rows(cells):
             }
 
 
-def _recovery(cells, *kinds):
+def _format_recovery(cells, *kinds):
     times = sorted(round(recovery_s(cell, *kinds), 2) for cell in cells)
-    spread = f" ({_number(times[0])}–{_number(times[-1])})" if len(times) > 1 else ""
+    spread = f" ({_format_number(times[0])}–{_format_number(times[-1])})" if len(times) > 1 else ""
     failed = sum(cell["result"]["kinds"][kind]["failed"] for cell in cells for kind in kinds)
-    return f"{_number(statistics.median(times))}{spread}; {failed:,} failed"
+    return f"{_format_number(statistics.median(times))}{spread}; {failed:,} failed"
 
 
 def _fault_rows(cells):
@@ -143,19 +145,19 @@ def _fault_rows(cells):
         kinds = [kind for run in runs for kind in run["kinds"].values()]
         yield {
             "Fault": title,
-            "System": name + _marks(*runs),
+            "System": name + _footnote_marks(*runs),
             "Healed / runs": f"{total(runs, 'healed')} / {len(runs)}",
-            "Writes, s": _recovery(group, "write"),
-            "Reads, s": _recovery(group, "search", "read"),
-            "Schema changes, s": _recovery(group, "schema"),
-            "Slowest success, s": _number(max(kind["slowest_s"] or 0 for kind in kinds)),
+            "Writes, s": _format_recovery(group, "write"),
+            "Reads, s": _format_recovery(group, "search", "read"),
+            "Schema changes, s": _format_recovery(group, "schema"),
+            "Slowest success, s": _format_number(max(kind["slowest_s"] or 0 for kind in kinds)),
             "Failed requests": f"{total(kinds, 'failed'):,} / {total(kinds, 'requests'):,}",
             "Stalled requests": total(kinds, "disrupted") - total(kinds, "failed"),
             "Stale reads": total(runs, "stale_reads"),
             "Lost writes": f"{sum(run['lost_writes'] or 0 for run in runs):,} / "
             f"{total(runs, 'acknowledged_writes'):,}"
             + (" (some unreadable)" if total(runs, "lost_writes") is None else ""),
-            "Server cores": _number(total(runs, "server_cpu_s"), total(runs, "seconds")),
+            "Server cores": _format_number(total(runs, "server_cpu_s"), total(runs, "seconds")),
             "Generator cores": f"{total(runs, 'generator_cpu_s') / total(runs, 'seconds'):.2f}",
         }
 
@@ -212,7 +214,9 @@ def summary(document, with_configurations=True):
     if not headlines:
         return "No headline figure was measured."
     settings, data = document["settings"], document["settings"]["data"]
-    versions = group_by((c for c in document["cells"].values() if "configuration" in c), versioned)
+    versions = group_by(
+        (c for c in document["cells"].values() if "configuration" in c), system_and_version
+    )
     conditions = "Counted from rendered Helm charts. The timed experiments were not run."
     if versions:
         conditions = (
@@ -224,7 +228,7 @@ def summary(document, with_configurations=True):
         )
         if settings["external"]:
             conditions += f" Running elsewhere: {', '.join(settings['external'])}."
-    for cell in measured(document, "operations"):
+    for cell in successful_cells(document, "operations"):
         if cell["result"]["separate_roles"]:
             conditions += (
                 f" {system(cell)}'s fault experiment uses separate roles; its default, combined "
@@ -241,7 +245,7 @@ def summary(document, with_configurations=True):
 def _experiment(document, experiment, image_url):
     title, rows, plotters = _EXPERIMENTS[experiment]
     yield f"### {title}"
-    cells = measured(document, experiment)
+    cells = successful_cells(document, experiment)
     if not cells:
         yield "Not run."
         return

@@ -30,15 +30,15 @@ class Deployment(abc.ABC):
 
     @abc.abstractmethod
     def nodes(self, role):
-        """Returns the current nodes that have a role."""
+        """Returns the current nodes that have `role`."""
 
     def start(self):
-        """Returns when every node is ready."""
+        """Starts the nodes and blocks until all are ready."""
 
     def close(self):
         """Removes whatever `start` created, even if it failed part-way."""
 
-    def crash(self):
+    def describe_crash(self):
         """Describes a process that has exited unexpectedly, if any. Must not block."""
 
     def pids(self):
@@ -54,11 +54,11 @@ class ManagedDeployment(Deployment):
 
     @abc.abstractmethod
     def kill(self, node):
-        """Ends a node abruptly and returns the time.monotonic() at which it stopped serving."""
+        """Kills a node and returns the time.monotonic() at which it stopped serving."""
 
     @abc.abstractmethod
     def restart(self, node, timeout_s):
-        """Returns when a killed node is ready again, with its data."""
+        """Restarts a killed node with its existing data and blocks until it is ready."""
 
 
 class ExternalDeployment(Deployment):

@@ -14,7 +14,7 @@ def is_isolated():
 
 
 def isolate():
-    """Restarts this program in a namespace that has only loopback; there, the call returns.
+    """Re-executes this program in a loopback-only network namespace, unless it is already in one.
 
     The namespace disappears with its last process. Raises CompareError if it cannot be created.
     """

@@ -1,4 +1,4 @@
-"""The local processes of the systems that consist of one binary. Timeouts keep their defaults."""
+"""Process specs for the systems that ship as one binary. All use their default timeouts."""
 
 from . import ALL_ROLES, Node
 from .local import ProcessSpec, free_addresses, free_ports
@@ -9,7 +9,7 @@ def _node_count(cell):
 
 
 def vectron(binary, cell):
-    """Identical nodes, except that faults get separate placement drivers, workers and a gateway."""
+    """Yields nodes with all roles, or nodes with one role each for the fault experiment."""
     members = [(f"vectron-{i}", ALL_ROLES, []) for i in range(_node_count(cell))]
     if cell.experiment == "faults":
         layout = (("placement", "control", 3), ("worker", "data", 3), ("gateway", "client", 1))

@@ -41,12 +41,12 @@ class ProcessSpec:
     ready_path: str | None  # on node.http; with None, accepting a connection is enough
     environment: dict = field(default_factory=dict)
     files: dict = field(default_factory=dict)  # contents by name
-    setup: list | None = None  # a command that precedes the first start
+    setup: list | None = None  # a command to run before the first start
     stage: int = 0  # the node starts when all nodes of lower stages are ready
 
 
 class LocalDeployment(ManagedDeployment):
-    """Processes without capabilities, which the kernel kills if the harness dies.
+    """Runs nodes as child processes without Linux capabilities. They exit if the harness dies.
 
     `directory` holds their data and is deleted on close. `log_directory` is kept.
     """
@@ -93,7 +93,7 @@ class LocalDeployment(ManagedDeployment):
         self._spawn(self._specs[node.name])
         self._wait_ready(self._specs[node.name], timeout_s)
 
-    def crash(self):
+    def describe_crash(self):
         for name, process in self._processes.items():
             if process.poll() is not None:
                 log = self._log_directory / f"{name}.log"

@@ -41,7 +41,7 @@ def processes(tools, data_directory, cell):
         grpc = config["proxy" if "client" in roles else "queryNode"]["port"]
         return ProcessSpec(
             Node(name, roles, f"127.0.0.1:{metrics}", f"127.0.0.1:{grpc}"),
-            # Only the server may see the package's libraries, not the programs that launch it.
+            # Set LD_LIBRARY_PATH through `env`, so that it affects the server but not setpriv.
             [
                 "env",
                 f"LD_LIBRARY_PATH={programs}",
