@@ -10,7 +10,7 @@ from vectron_tools.data.errors import TransferError
 
 
 @contextlib.contextmanager
-def replacing(path):
+def atomic_write(path):
     """Yields a binary file that atomically and durably replaces `path` if the block succeeds."""
     temporary = path.with_name(path.name + ".tmp")
     with open(temporary, "wb") as file:
@@ -26,7 +26,7 @@ def replacing(path):
 
 
 def save(path, value):
-    with replacing(path) as file:
+    with atomic_write(path) as file:
         file.write(msgspec.json.format(msgspec.json.encode(value)) + b"\n")
 
 

@@ -12,7 +12,7 @@ from google.protobuf import json_format
 
 from vectron_tools.data.client import collection_path
 from vectron_tools.data.errors import RequestFailed, TransferError, print_status
-from vectron_tools.data.points import Multi, Point, Sparse
+from vectron_tools.data.points import MultiVector, Point, SparseVector
 
 _ID_SET_PAGE_SIZE = 10_000
 _SELECT_ALL = {"payload": True, "vectors": True}
@@ -66,9 +66,9 @@ def _encode_point(point, message):
     if point.payload:
         message.payload = point.payload
     for name, vector in point.vectors.items():
-        if type(vector) is Sparse:
+        if type(vector) is SparseVector:
             message.vectors.add(name=name, values=vector.values, indices=vector.indices)
-        elif type(vector) is Multi:
+        elif type(vector) is MultiVector:
             message.vectors.add(name=name, values=vector.values, vector_count=vector.count)
         elif name:
             message.vectors.add(name=name, values=vector)
@@ -83,9 +83,9 @@ def _decode_point(record):
     for vector in record.vectors:
         values = vector.values
         if vector.vector_count:
-            vectors[vector.name] = Multi(vector.vector_count, values)
+            vectors[vector.name] = MultiVector(vector.vector_count, values)
         elif vector.indices or not values:
-            vectors[vector.name] = Sparse(tuple(vector.indices), values)
+            vectors[vector.name] = SparseVector(tuple(vector.indices), values)
         else:
             vectors[vector.name] = values
     return Point(_decode_id(record.id), vectors, record.payload)

@@ -20,14 +20,14 @@ FORMATS = ("parquet", "jsonl", "npy")
 
 
 class File(msgspec.Struct):
-    name: Annotated[str, msgspec.Meta(pattern=r"^\w[\w.-]*$")]  # cannot leave the directory
+    name: Annotated[str, msgspec.Meta(pattern=r"^\w[\w.-]*$")]  # prevents path traversal
     sha256: str
 
 
 class Part(msgspec.Struct, omit_defaults=True):
     row_count: int
     points: File
-    matrices: dict[str, File] = {}  # the format "npy" keeps dense vectors here, by name
+    matrices: dict[str, File] = {}  # .npy files by dense vector name; "npy" format only
 
 
 class Manifest(msgspec.Struct):
@@ -69,19 +69,22 @@ class ExportSource(Source):
         first = 0
         for part in self._manifest.parts:
             if position < first + part.row_count:
-                file = open_file(self._checked_path(part.points), ColumnMapping())
+                file = open_file(self._verify_checksum_and_get_path(part.points), ColumnMapping())
                 if part.matrices:
-                    paths = {name: self._checked_path(each) for name, each in part.matrices.items()}
+                    paths = {
+                        name: self._verify_checksum_and_get_path(each)
+                        for name, each in part.matrices.items()
+                    }
                     file = npy.NumpyFile(paths, file)
                 yield from file_batches(file, first, size, max(0, position - first))
             first += part.row_count
 
     def id_sets(self):
         for name, file in self._manifest.id_sets.items():
-            lines = jsonl.read_lines(self._checked_path(file))
+            lines = jsonl.read_lines(self._verify_checksum_and_get_path(file))
             yield name, (points.parse_id(msgspec.json.decode(line)) for line in lines)
 
-    def _checked_path(self, file):
+    def _verify_checksum_and_get_path(self, file):
         path = self._directory / file.name
         if _sha256(path) != file.sha256:
             raise TransferError(f"{path} is corrupt: its checksum differs from that in {MANIFEST}")
@@ -171,14 +174,18 @@ class Exporter:
                 matrices[name] = self._write_file(
                     f"{stem}-{number}.npy", npy.write, rows, name, config["dimension"]
                 )
-        remainders = (
+        without_dense_vectors = (
             point._replace(vectors={n: v for n, v in point.vectors.items() if n not in matrices})
             for point in rows
         )
-        return Part(len(rows), self._write_file(f"{stem}.jsonl", jsonl.write, remainders), matrices)
+        return Part(
+            len(rows),
+            self._write_file(f"{stem}.jsonl", jsonl.write, without_dense_vectors),
+            matrices,
+        )
 
     def _write_file(self, name, write, *arguments):
-        with checkpoint.replacing(self._directory / name) as file:
+        with checkpoint.atomic_write(self._directory / name) as file:
             write(file, *arguments)
         return File(name, _sha256(self._directory / name))
 

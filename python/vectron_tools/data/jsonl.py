@@ -13,7 +13,7 @@ import orjson
 from vectron_tools.data import points
 from vectron_tools.data.columns import PAYLOAD_COLUMN
 from vectron_tools.data.errors import TransferError
-from vectron_tools.data.points import FLOAT, BadRow, Multi, Point, Sparse
+from vectron_tools.data.points import FLOAT, BadRow, MultiVector, Point, SparseVector
 
 _LINE_BYTES_MAX = 256 << 20
 _decode_object = msgspec.json.Decoder(dict[str, msgspec.Raw]).decode
@@ -45,7 +45,7 @@ def read_lines(path):
 
 
 class JsonlFile:
-    """A row is a line. The first valid line determines whether rows have ids."""
+    """Reads a JSONL file, one row per line. The first valid line determines whether rows have ids."""
 
     def __init__(self, path, mapping):
         self.path = path
@@ -90,9 +90,9 @@ class JsonlFile:
 
 
 def _vector_json(vector):
-    if type(vector) is Sparse:
+    if type(vector) is SparseVector:
         return {"indices": vector.indices, "values": np.frombuffer(vector.values, FLOAT)}
-    if type(vector) is Multi:
+    if type(vector) is MultiVector:
         return np.frombuffer(vector.values, FLOAT).reshape(vector.count, -1)
     return np.frombuffer(vector, FLOAT)
 
@@ -105,6 +105,6 @@ def write(file, rows):
             is_unnamed = vectors.keys() == {""}
             line["vector"] = vectors[""] if is_unnamed else vectors
         if point.payload:
-            # JSON has line breaks only between tokens.
+            # Line breaks in JSON occur only between tokens, so spaces can safely replace them.
             line["payload"] = orjson.Fragment(point.payload.replace("\n", " ").replace("\r", " "))
         file.write(orjson.dumps(line, option=orjson.OPT_SERIALIZE_NUMPY) + b"\n")

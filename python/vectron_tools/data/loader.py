@@ -13,7 +13,7 @@ from vectron_tools.data.errors import RequestFailed, TransferError, print_status
 from vectron_tools.data.points import BadRow, Point
 
 _CHECKPOINT_INTERVAL_S = 1
-# The server validates a request before it writes any point, so these errors change nothing.
+# The server validates a request before it writes any point, so after these errors none is written.
 _INVALID_REQUEST = ("INVALID_ARGUMENT", "LIMIT_EXCEEDED", "REQUEST_TOO_LARGE")
 
 
@@ -23,7 +23,7 @@ class LoadOptions:
     skip_log_path: pathlib.Path
     batch_size: int
     parallel: int  # requests in flight
-    config_overrides: dict  # members of Settings.config
+    config_overrides: dict  # replace the same keys of the source's Settings.config
     skip_bad_rows: bool
     append: bool  # accept a collection that this job did not create
     restart: bool  # read the source from the beginning
@@ -42,7 +42,7 @@ class _State(msgspec.Struct):
     skipped_count: int = 0
     skip_log_bytes: int = 0
     vectorless_count: int = 0  # points that were written without any vector
-    first_vectorless: str = ""  # its file and row
+    first_vectorless: str = ""  # file and row of the first such point
     finished: bool = False
 
 
@@ -105,10 +105,8 @@ class Loader:
         collection_id = self._collection.unique_id()
         saved = checkpoint.load(options.checkpoint_path, _State)
         same_source = saved and saved.source == source
-        if (
-            same_source and saved.collection_id is None
-        ):  # Interrupted while creating the collection.
-            return saved
+        if same_source and saved.collection_id is None:
+            return saved  # The previous run was interrupted while creating the collection.
         same_collection = saved and collection_id and saved.collection_id == collection_id
         if saved and not options.restart:
             if same_source and same_collection:
@@ -158,7 +156,7 @@ class Loader:
         try:
             for batch in self._source.batches(options.batch_size, state.position, state.cursor):
                 ids = {row.id for row in batch.rows if type(row) is Point}
-                # Batches that share an id must not overlap, so that the last row wins.
+                # Batches that share an id must not run concurrently, so that the last row wins.
                 while pending and (
                     len(pending) > options.parallel
                     or pending[0][2].done()
@@ -174,12 +172,12 @@ class Loader:
         self._save()
 
     def _write_batch(self, batch):
-        """Returns the reason for each bad row, by index."""
+        """Upserts the batch's valid rows. Returns the error for each bad row, by row index."""
         rows = batch.rows
         reasons = {index: row.reason for index, row in enumerate(rows) if type(row) is BadRow}
 
         def write(indexes):
-            """Bisects a rejected request, so that the server alone defines what is valid."""
+            """Upserts these rows. If the server rejects them, bisects to find the invalid ones."""
             if not indexes:
                 return
             if reasons and not self._options.skip_bad_rows and min(reasons) < indexes[0]:

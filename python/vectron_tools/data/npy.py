@@ -34,15 +34,18 @@ def _read_vectors(path, start):
 
 
 class NumpyFile:
-    """Matrices by vector name. Row i of the file `others`, if any, has the rest of point i."""
+    """Reads points from `matrices`, which maps vector names to .npy paths.
 
-    def __init__(self, matrices, others=None):
+    Row i of the optional `companion` file has the id, payload and other vectors of point i.
+    """
+
+    def __init__(self, matrices, companion=None):
         self._matrices = matrices
-        self._others = others
-        self.columns = others.columns if others else []
+        self._companion = companion
+        self.columns = companion.columns if companion else []
         counts = {path: len(_open_matrix(path)) for path in matrices.values()}
-        if others:
-            counts[others.path] = others.row_count
+        if companion:
+            counts[companion.path] = companion.row_count
         self.path, self.row_count = next(iter(counts.items()))
         for path, count in counts.items():
             if count != self.row_count:
@@ -50,14 +53,16 @@ class NumpyFile:
 
     def rows(self, start, first_id):
         """Yields a Point or a BadRow. See `FileSource`."""
-        if self._others:
-            rows = self._others.rows(start, first_id)
+        if self._companion:
+            rows = self._companion.rows(start, first_id)
         else:
             rows = (Point(first_id + row, {}, "") for row in range(start, self.row_count))
         columns = [_read_vectors(path, start) for path in self._matrices.values()]
         for row, *vectors in zip(rows, *columns):
             if type(row) is not Point:
-                yield BadRow(f"{self._others.path}: {row.reason if row else 'the line is blank'}")
+                yield BadRow(
+                    f"{self._companion.path}: {row.reason if row else 'the line is blank'}"
+                )
                 continue
             for name, vector in zip(self._matrices, vectors):
                 if vector is not None:

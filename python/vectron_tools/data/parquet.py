@@ -1,4 +1,4 @@
-"""Parquet files."""
+"""Reads and writes points as Parquet files."""
 
 import itertools
 
@@ -11,9 +11,9 @@ from vectron_tools.data.columns import PAYLOAD_COLUMN
 from vectron_tools.data.errors import TransferError
 from vectron_tools.data.points import FLOAT, BadRow, Point
 
-# An exported file has this schema metadata: a JSON object with the column of each vector.
+# Schema metadata key in exported files. Its value is a JSON map from vector name to column.
 _VECTORS_KEY = b"vectron.vectors"
-# A column has one type, so an exported file has integer ids in "id" and the others in this column.
+# A column has one type, so exported files have integer ids in "id" and string ids in this column.
 _TEXT_ID_COLUMN = "id_text"
 
 _CHUNK_BYTES = 4 << 20
@@ -22,14 +22,14 @@ _FLOATS = pa.large_list(pa.float32())
 _encode_json = msgspec.json.Encoder(decimal_format="number").encode
 
 
-def _is_list(kind):
-    return isinstance(kind, pa.ListType | pa.LargeListType | pa.FixedSizeListType)
+def _is_list(arrow_type):
+    return isinstance(arrow_type, pa.ListType | pa.LargeListType | pa.FixedSizeListType)
 
 
-def _storage_type(kind):
-    """Returns the list type that a one-dimensional tensor is stored as, and others unchanged."""
-    is_vector = isinstance(kind, pa.FixedShapeTensorType) and len(kind.shape) == 1
-    return kind.storage_type if is_vector else kind
+def _storage_type(arrow_type):
+    """Returns the underlying list type of a 1-D tensor type. Returns other types unchanged."""
+    is_vector = isinstance(arrow_type, pa.FixedShapeTensorType) and len(arrow_type.shape) == 1
+    return arrow_type.storage_type if is_vector else arrow_type
 
 
 def _read_dense(column):
@@ -48,7 +48,9 @@ def _read_dense(column):
 
 def _read_multi(column):
     return [
-        points.join_multi(_read_dense(pa.concat_arrays([row.values]))) if row.is_valid else None
+        points.join_multivector(_read_dense(pa.concat_arrays([row.values])))
+        if row.is_valid
+        else None
         for row in column
     ]
 
@@ -57,32 +59,38 @@ def _read_sparse(column):
     return [None if row is None else points.parse_vector(row) for row in column.to_pylist()]
 
 
-def _vector_reader(kind):
+def _vector_reader(arrow_type):
     """Returns the function that converts a column of this Arrow type to vectors, or None."""
-    kind = _storage_type(kind)
-    if pa.types.is_struct(kind) and {field.name for field in kind} == {"indices", "values"}:
+    arrow_type = _storage_type(arrow_type)
+    if pa.types.is_struct(arrow_type) and {field.name for field in arrow_type} == {
+        "indices",
+        "values",
+    }:
         return _read_sparse
-    if not _is_list(kind):
+    if not _is_list(arrow_type):
         return None
-    if pa.types.is_floating(kind.value_type) or pa.types.is_integer(kind.value_type):
+    if pa.types.is_floating(arrow_type.value_type) or pa.types.is_integer(arrow_type.value_type):
         return _read_dense
-    return _read_multi if _vector_reader(kind.value_type) is _read_dense else None
+    return _read_multi if _vector_reader(arrow_type.value_type) is _read_dense else None
 
 
-def _in_microseconds(kind):
-    """Returns the type with microseconds for nanoseconds, which Python's times cannot hold."""
-    if getattr(kind, "unit", None) == "ns":
-        if pa.types.is_timestamp(kind):
-            return pa.timestamp("us", kind.tz)
-        return pa.duration("us") if pa.types.is_duration(kind) else pa.time64("us")
-    if pa.types.is_struct(kind):
-        return pa.struct([field.with_type(_in_microseconds(field.type)) for field in kind])
-    if pa.types.is_map(kind):
-        if (item_type := _in_microseconds(kind.item_type)) != kind.item_type:
-            return pa.map_(kind.key_type, item_type)
-    elif _is_list(kind) and (item_type := _in_microseconds(kind.value_type)) != kind.value_type:
+def _in_microseconds(arrow_type):
+    """Changes nanosecond units in a type to microseconds, the resolution of Python's datetime."""
+    if getattr(arrow_type, "unit", None) == "ns":
+        if pa.types.is_timestamp(arrow_type):
+            return pa.timestamp("us", arrow_type.tz)
+        return pa.duration("us") if pa.types.is_duration(arrow_type) else pa.time64("us")
+    if pa.types.is_struct(arrow_type):
+        return pa.struct([field.with_type(_in_microseconds(field.type)) for field in arrow_type])
+    if pa.types.is_map(arrow_type):
+        if (item_type := _in_microseconds(arrow_type.item_type)) != arrow_type.item_type:
+            return pa.map_(arrow_type.key_type, item_type)
+    elif (
+        _is_list(arrow_type)
+        and (item_type := _in_microseconds(arrow_type.value_type)) != arrow_type.value_type
+    ):
         return pa.large_list(item_type)
-    return kind
+    return arrow_type
 
 
 def _read_values(column):
@@ -97,7 +105,7 @@ def _payload_text(value):
 class ParquetFile:
     """Reads a few megabytes at a time, whatever the size of the row groups.
 
-    `partition` has further columns, each with one string or None for all rows.
+    `partition` adds Hive partition columns. Each has the same value (a string or None) in all rows.
     """
 
     def __init__(self, path, mapping, partition=None):
@@ -121,9 +129,9 @@ class ParquetFile:
         if self._has_text_ids and _TEXT_ID_COLUMN in self._payload_columns:
             self._payload_columns.remove(_TEXT_ID_COLUMN)
         for column in self._mapping.vectors.values():
-            if _vector_reader(kind := schema.field(column).type) is None:
+            if _vector_reader(arrow_type := schema.field(column).type) is None:
                 raise TransferError(
-                    f"{path}: the column '{column}' has the type {kind}, but a vector must be a "
+                    f"{path}: the column '{column}' has the type {arrow_type}, but a vector must be a "
                     "list of numbers, a list of such lists, or a struct of 'indices' and 'values'"
                 )
 
@@ -149,10 +157,14 @@ class ParquetFile:
 
     def _guess_vector(self, schema, mapping):
         kinds = {f.name: _storage_type(f.type) for f in schema if f.name not in mapping.excluded}
-        lists = {name: kind for name, kind in kinds.items() if _is_list(kind)}
+        lists = {name: arrow_type for name, arrow_type in kinds.items() if _is_list(arrow_type)}
         if "vector" in lists and _vector_reader(lists["vector"]):
             return {"": "vector"}
-        found = [name for name, kind in lists.items() if pa.types.is_floating(kind.value_type)]
+        found = [
+            name
+            for name, arrow_type in lists.items()
+            if pa.types.is_floating(arrow_type.value_type)
+        ]
         if len(found) > 1:
             raise TransferError(
                 f"{self.path}: several columns could be vectors ({', '.join(found)}). Choose with "
@@ -167,8 +179,8 @@ class ParquetFile:
                 if skip >= group.num_rows:
                     skip -= group.num_rows
                     continue
-                fitting = _CHUNK_BYTES * group.num_rows // max(1, group.total_byte_size)
-                size = max(1, min(fitting, _CHUNK_ROWS_MAX))
+                rows_per_chunk = _CHUNK_BYTES * group.num_rows // max(1, group.total_byte_size)
+                size = max(1, min(rows_per_chunk, _CHUNK_ROWS_MAX))
                 for chunk in file.iter_batches(size, row_groups=[index], use_threads=False):
                     if skip < len(chunk):
                         yield chunk.slice(skip)
@@ -229,13 +241,13 @@ def _lists(values, lengths):
 
 
 def _vector_column(vectors, config):
-    if config.get("kind") == "VECTOR_KIND_SPARSE":
+    if config.get("arrow_type") == "VECTOR_KIND_SPARSE":
         indices = pa.array([v and v.indices for v in vectors], pa.list_(pa.uint32()))
         values = _float_lists([v and v.values for v in vectors])
         return pa.StructArray.from_arrays(
             [indices, values], ["indices", "values"], mask=values.is_null()
         )
-    if config.get("kind") == "VECTOR_KIND_MULTI":
+    if config.get("arrow_type") == "VECTOR_KIND_MULTI":
         step = config["dimension"] * FLOAT.itemsize
         data = b"".join(v.values for v in vectors if v)
         rows = _float_lists([data[at : at + step] for at in range(0, len(data), step)])

@@ -15,23 +15,23 @@ import numpy as np
 
 FLOAT = np.dtype("<f4")
 
-# What converting one malformed row can raise.
+# Exceptions that converting a malformed row can raise.
 ROW_ERRORS = (ValueError, OverflowError, RecursionError, msgspec.MsgspecError)
 
 
-class Sparse(NamedTuple):
+class SparseVector(NamedTuple):
     indices: tuple[int, ...]  # ascending
     values: bytes
 
 
-class Multi(NamedTuple):
+class MultiVector(NamedTuple):
     count: int
     values: bytes  # `count` vectors of equal length, concatenated
 
 
 class Point(NamedTuple):
     id: int | str
-    vectors: dict[str, bytes | Sparse | Multi]  # "" is the unnamed vector
+    vectors: dict[str, bytes | SparseVector | MultiVector]  # "" is the unnamed vector
     payload: str  # a JSON object, or "" for none
 
     def size_bytes(self):
@@ -39,7 +39,7 @@ class Point(NamedTuple):
         size = 300 + len(self.payload)
         for vector in self.vectors.values():
             size += len(vector) if type(vector) is bytes else len(vector.values)
-            if type(vector) is Sparse:
+            if type(vector) is SparseVector:
                 size += 40 * len(vector.indices)
         return size
 
@@ -74,7 +74,7 @@ _DOUBLE_ROUNDED_DECIMAL = 7.038531e-26
 _DOUBLE_ROUNDED_FLOAT = np.uint32(0x15AE43FD).view(np.float32)
 
 
-def _pack(numbers):
+def _pack_float32(numbers):
     doubles = np.array(msgspec.convert(numbers, list[float]))
     affected = np.abs(doubles) == _DOUBLE_ROUNDED_DECIMAL
     doubles[affected] = np.copysign(_DOUBLE_ROUNDED_FLOAT, doubles[affected])
@@ -97,11 +97,11 @@ def round_vector(vector, datatype):
     return rounded.astype(FLOAT).tobytes()
 
 
-def join_multi(rows):
+def join_multivector(rows):
     """Returns the multivector of dense `rows`, or raises ValueError."""
     if not rows or not all(row and len(row) == len(rows[0]) for row in rows):
         raise ValueError("a multivector must have one or more vectors of the same length")
-    return Multi(len(rows), b"".join(rows))
+    return MultiVector(len(rows), b"".join(rows))
 
 
 def is_sparse(value):
@@ -112,28 +112,32 @@ def parse_vector(value):
     """Converts a list, a list of lists or {"indices", "values"}. Raises one of ROW_ERRORS."""
     if is_sparse(value):
         indices = msgspec.convert(value["indices"], list[int])
-        values = np.frombuffer(_pack(value["values"]), FLOAT)
+        values = np.frombuffer(_pack_float32(value["values"]), FLOAT)
         if len(indices) != len(values):
             raise ValueError(f"a sparse vector has {len(indices)} indices and {len(values)} values")
         if indices and not (min(indices) >= 0 and max(indices) < 2**32):
             raise ValueError("the indices of a sparse vector must be unsigned 32-bit integers")
-        return Sparse(tuple(sorted(indices)), values[np.argsort(indices)].tobytes())
+        return SparseVector(tuple(sorted(indices)), values[np.argsort(indices)].tobytes())
     if not isinstance(value, list) or not value:
         raise ValueError(
             f"a vector is {reprlib.repr(value)}, but must be a non-empty array, or an object with "
             "'indices' and 'values'"
         )
-    return join_multi(list(map(_pack, value))) if isinstance(value[0], list) else _pack(value)
+    return (
+        join_multivector(list(map(_pack_float32, value)))
+        if isinstance(value[0], list)
+        else _pack_float32(value)
+    )
 
 
 def parse_vectors(value, name=""):
-    """Converts null, one vector to be called `name`, or an object of vectors by name."""
+    """Returns vectors by name, given null, a single vector (named `name`) or a map of vectors."""
     by_name = isinstance(value, dict) and not is_sparse(value) and not name
     vectors = value if by_name else {name: value}
     return {key: parse_vector(each) for key, each in vectors.items() if each is not None}
 
 
 def parse_payload(raw):
-    """Converts JSON bytes. The server checks that they are an object."""
+    """Returns JSON bytes as text, or "" for null. The server checks that it is an object."""
     text = str(raw, "utf-8")
     return "" if text == "null" else text

@@ -28,7 +28,7 @@ class _Page(msgspec.Struct):
     next_page_offset: int | str | None = None
 
 
-# The option that sets the width of each kind of quantization, and its default.
+# For each kind of quantization: the option that sets the bits per dimension, and its default.
 _WIDTH_OPTIONS = {
     "binary": ("encoding", "one_bit"),
     "product": ("compression", "x4"),
@@ -55,7 +55,7 @@ def _parse_record(record):
 
 
 def _dense_config(name, params, defaults, warn):
-    """Translates one vector's settings. Those of the collection are its `defaults`."""
+    """Converts one dense vector's Qdrant settings. `defaults` is the collection-level config."""
     label = f"the vector '{name}'" if name else "the vector"
     hnsw = (defaults.get("hnsw_config") or {}) | without_nulls(params.get("hnsw_config") or {})
     config = {"name": name, "dimension": params["size"], "metric": METRICS[params["distance"]]}
@@ -106,7 +106,7 @@ class QdrantSource(Source):
         self._path = collection_path(name)
         info = rest.call("GET", self._path)
         try:
-            self._settings = self._translate(info)
+            self._settings = self._convert_settings(info)
         except (KeyError, TypeError, AttributeError) as error:
             raise TransferError(f"cannot interpret the settings of {name}: {error!r}") from None
         aliases = rest.call("GET", f"{self._path}/aliases")["aliases"]
@@ -128,7 +128,7 @@ class QdrantSource(Source):
                 return
             position += len(rows)
 
-    def _translate(self, info):
+    def _convert_settings(self, info):
         config = info["config"]
         params = config["params"]
         if params.get("sharding_method") == "custom":

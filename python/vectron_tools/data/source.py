@@ -12,7 +12,7 @@ from vectron_tools.data.errors import TransferError
 from vectron_tools.data.jsonl import JsonlFile
 from vectron_tools.data.npy import NumpyFile
 from vectron_tools.data.parquet import ParquetFile
-from vectron_tools.data.points import FLOAT, BadRow, Multi, Point, Sparse
+from vectron_tools.data.points import FLOAT, BadRow, MultiVector, Point, SparseVector
 
 METRICS = {
     "Cosine": "METRIC_COSINE",
@@ -33,7 +33,7 @@ class Batch(NamedTuple):
     first_row: int  # of `origin`, counting from 1
     position: int  # the number of rows that precede the batch in the whole source
     rows: list[Point | BadRow | None]  # None is a blank line
-    cursor: object = None  # what the source needs, besides a position, to continue after the batch
+    cursor: object = None  # source-specific state for resuming after this batch
 
     def locate(self, index):
         return f"{self.origin}, row {self.first_row + index}"
@@ -43,7 +43,7 @@ class Source(abc.ABC):
     """A sequence of rows that can be read repeatedly, and from any batch boundary."""
 
     row_count: int  # may be an estimate
-    fingerprint: object  # a JSON value that changes if positions lose their meaning
+    fingerprint: object  # JSON value that identifies the input; a change invalidates checkpoints
     has_unique_ids = True
     expects_vectors = False  # whether a point without a vector suggests a mistake
     aliases = ()
@@ -93,7 +93,7 @@ def find_files(directory, partition):
     """Yields an InputFile for each data file at any depth below `directory`, in order of name."""
     for path in sorted(directory.iterdir()):
         key, is_partition, value = map(urllib.parse.unquote, path.name.partition("="))
-        # Such names are used for markers, logs, checksums and unfinished output.
+        # Names starting with . or _ are used for markers, logs, checksums and unfinished output.
         if path.name.startswith(".") or (path.name.startswith("_") and not is_partition):
             continue
         if path.is_dir():
@@ -117,18 +117,18 @@ def open_file(path, mapping, payloads=None, partition=None):
 
 
 def _vector_shape(vector):
-    if type(vector) is Sparse:
+    if type(vector) is SparseVector:
         return "VECTOR_KIND_SPARSE", 0
-    if type(vector) is Multi:
+    if type(vector) is MultiVector:
         return "VECTOR_KIND_MULTI", len(vector.values) // FLOAT.itemsize // vector.count
     return "VECTOR_KIND_DENSE", len(vector) // FLOAT.itemsize
 
 
 class FileSource(Source):
-    """Files from any producer, read in order.
+    """Parquet, JSONL or .npy files that are not an export directory, read in order.
 
     A file has a `path`, `columns`, a `row_count` and a method `rows(start, first_id)`, which yields
-    one item per row after skipping `start` rows. Without ids, its first row gets `first_id`.
+    one item per row after skipping `start` rows. Default ids count up from `first_id`.
     """
 
     has_unique_ids = False

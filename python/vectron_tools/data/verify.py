@@ -15,8 +15,8 @@ class VerificationFailed(TransferError):
         super().__init__(f"verification failed: {problem}")
 
 
-def _comparable(payload):
-    """Ignores the whitespace that JSONL cannot preserve, and equates {} with no payload."""
+def _normalize_payload(payload):
+    """Replaces line breaks, which JSONL cannot preserve, and maps an empty payload to {}."""
     return payload.translate(_LINE_BREAKS).strip() or "{}"
 
 
@@ -27,7 +27,7 @@ def _difference(expected, stored, datatypes):
     if vectors != stored.vectors:
         return "has different vectors in the collection"
     if expected.payload != stored.payload:
-        if _comparable(expected.payload) != _comparable(stored.payload):
+        if _normalize_payload(expected.payload) != _normalize_payload(stored.payload):
             return "has a different payload in the collection"
     return None
 
@@ -48,7 +48,7 @@ def _expected_points(batches, skipped_positions):
 
 
 def verify_points(source, collection, batch_size, skipped_positions=()):
-    """Checks that the collection has exactly the last row of each id, or raises.
+    """Checks that each stored point equals the last source row with its id, or raises.
 
     Vectors are rounded to the collection's datatypes and then compared bit by bit.
     `skipped_positions` are the rows to ignore, in ascending order. Returns the number of points

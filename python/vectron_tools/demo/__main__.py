@@ -112,7 +112,7 @@ def search(server, data, directory):
     """Finds the ef for the target recall, saves the search results and measures speed."""
     print_status(f"\nSearching: finding the smallest ef with recall@{K} >= {TARGET_RECALL}")
     common = ["search", "--collection", COLLECTION, "--queries", data.queries, "--k", K]
-    found = server.bench(
+    recall_run = server.bench(
         *common,
         "--groundtruth",
         data.groundtruth,
@@ -130,7 +130,7 @@ def search(server, data, directory):
         runs[clients] = server.bench(
             *common,
             "--ef",
-            found["ef"],
+            recall_run["ef"],
             "--clients",
             clients,
             "--duration",
@@ -141,7 +141,7 @@ def search(server, data, directory):
             server.pid,
             "--quiet",
         )["runs"][0]
-    return found, runs
+    return recall_run, runs
 
 
 def exact_results(server, data, count, path):
@@ -222,7 +222,7 @@ def crash_and_restart(server, data, directory):
 
 
 def add_labels(server, data):
-    """Stores each point's class, if the data set has classes, for the console to color by."""
+    """Stores each point's class, if the data set has classes, so the console can color points."""
     for label, name in enumerate(texmex.FASHION_LABELS):
         rows = [row for row, each in enumerate(data.base_labels or ()) if each == label]
         for start in range(0, len(rows), 1000):
@@ -246,7 +246,7 @@ def keep_data(arguments, data_dir):
     print_status("  " + shlex.join([str(arguments.binary), "serve", "--data-dir", str(kept)]))
 
 
-def table(data, ingested, found, runs, restart):
+def table(data, ingested, recall_run, runs, restart):
     points, acked_s = ingested["acked_points"], ingested["acked_seconds"]
     indexed_s = ingested["indexed_seconds"]
     rows = [
@@ -254,7 +254,10 @@ def table(data, ingested, found, runs, restart):
         ("points", f"{points:,} x {ingested['dimension']}"),
         ("ingested (acknowledged, durable)", f"{acked_s:.2f} s, {points / acked_s:,.0f} points/s"),
         ("indexed", f"{indexed_s:.2f} s, {points / indexed_s:,.0f} points/s"),
-        (f"recall@{K} against exact search", f"{found[f'recall_at_{K}']:.4f} at ef {found['ef']}"),
+        (
+            f"recall@{K} against exact search",
+            f"{recall_run[f'recall_at_{K}']:.4f} at ef {recall_run['ef']}",
+        ),
     ]
     for clients, run in runs.items():
         latency = run["latency_ms"]
@@ -294,9 +297,9 @@ def run(arguments, directory):
             f"{server.grpc_address}"
         )
         ingested = ingest(server, data, directory)
-        found, runs = search(server, data, directory)
+        recall_run, runs = search(server, data, directory)
         restart = crash_and_restart(server, data, directory)
-        rows = table(data, ingested, found, runs, restart)
+        rows = table(data, ingested, recall_run, runs, restart)
         add_labels(server, data)
         code = server.stop()
         if code != 0:

@@ -23,7 +23,7 @@ class Outcome:
     """Results of the failover test, for the table and the chart."""
 
     points: int
-    stored_s: float
+    ingest_s: float
     write_gap_s: float
     search_gap_s: float
     slowest_write_s: float
@@ -35,7 +35,7 @@ class Outcome:
         return [
             (
                 "cluster of 3 nodes, 3 replicas",
-                f"{self.points:,} points ingested in {self.stored_s:.2f} s",
+                f"{self.points:,} points ingested in {self.ingest_s:.2f} s",
             ),
             (
                 "failover: longest gap between writes",
@@ -86,7 +86,7 @@ def run(binary, directory, data, print_status):
         return outcome
 
 
-def kill_under_load(cluster, reader, preloaded, stored_s, print_status):
+def kill_under_load(cluster, reader, preloaded, ingest_s, print_status):
     def write(number):
         row = preloaded + number % (reader.count - preloaded)
         return (
@@ -127,7 +127,7 @@ def kill_under_load(cluster, reader, preloaded, stored_s, print_status):
     points = check_points(victim, reader, preloaded, load.written)
     return Outcome(
         points=points,
-        stored_s=stored_s,
+        ingest_s=ingest_s,
         write_gap_s=load.longest_gap("write", *span),
         search_gap_s=load.longest_gap("search", *span),
         slowest_write_s=load.max_latency("write", *span),
@@ -140,7 +140,7 @@ def kill_under_load(cluster, reader, preloaded, stored_s, print_status):
 
 
 def check_points(node, reader, preloaded, written):
-    """Verifies that every written point is present and unchanged. Returns their number."""
+    """Verifies that every written point is present and unchanged. Returns the point count."""
     count = min(preloaded + written, reader.count)
     for first in range(0, count, 500):
         ids = list(range(first, min(first + 500, count)))

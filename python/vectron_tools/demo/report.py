@@ -109,13 +109,13 @@ def choose_queries(data, results):
 def render_query(query, result, grader, queries, base, scale):
     name = grader.query_name(query)
     cells = []
-    for rank, (found, score, (is_match, label)) in enumerate(
+    for rank, (point_id, score, (is_match, label)) in enumerate(
         zip(result["ids"], result["scores"], grader.grade(query, result["ids"])), 1
     ):
         kind, mark, word = ("right", "✓", "match") if is_match else ("wrong", "✗", "mismatch")
         alt = f"neighbor {rank}: {label}, {word}"
         cells.append(
-            f'<li class="{kind}">{image_tag(base.row(found), alt, scale)}'
+            f'<li class="{kind}">{image_tag(base.row(point_id), alt, scale)}'
             f'<span><b aria-hidden="true">{mark}</b> {html.escape(label)}</span>'
             f'<small title="distance">{score:,.0f}</small></li>'
         )

@@ -45,47 +45,49 @@ class _Page:
 
     def blocks(self):
         yield from (INTRODUCTION, self.comments[(self.file.PACKAGE_FIELD_NUMBER,)])
-        for service, at in _children(self.file, "service", ()):
-            yield from (f"## Service {self.file.package}.{service.name}", self.comments[at])
-            for method, method_at in _children(service, "method", at):
+        for service, location in _children(self.file, "service", ()):
+            yield from (f"## Service {self.file.package}.{service.name}", self.comments[location])
+            for method, method_location in _children(service, "method", location):
                 request = "stream " * method.client_streaming + self._link(method.input_type)
                 response = "stream " * method.server_streaming + self._link(method.output_type)
                 yield f"### {method.name} {{#rpc-{method.name}}}"
                 yield f"**Request:** {request}. **Response:** {response}."
-                yield self.comments[method_at]
+                yield self.comments[method_location]
         yield "## Messages and enums"
         for _, blocks in sorted(self._definitions(self.file, "message_type", (), "")):
             yield from blocks
 
-    def _definitions(self, parent, messages, parent_at, prefix):
+    def _definitions(self, parent, messages, parent_location, prefix):
         """Yields (name, blocks) for the messages and enums in `parent`, recursively."""
-        for enum, at in _children(parent, "enum_type", parent_at):
+        for enum, location in _children(parent, "enum_type", parent_location):
             rows = (
-                [f"`{value.name}`", str(value.number), self.comments[value_at]]
-                for value, value_at in _children(enum, "value", at)
+                [f"`{value.name}`", str(value.number), self.comments[value_location]]
+                for value, value_location in _children(enum, "value", location)
             )
-            yield self._section(prefix + enum.name, at, ["Value", "Number", "Description"], rows)
-        for message, at in _children(parent, messages, parent_at):
+            yield self._section(
+                prefix + enum.name, location, ["Value", "Number", "Description"], rows
+            )
+        for message, location in _children(parent, messages, parent_location):
             if message.options.map_entry:
                 continue
             name = prefix + message.name
             header = ["Field", "Type", "Description"]
-            yield self._section(name, at, header, self._fields(message, at))
-            yield from self._definitions(message, "nested_type", at, name + ".")
+            yield self._section(name, location, header, self._fields(message, location))
+            yield from self._definitions(message, "nested_type", location, name + ".")
 
-    def _section(self, name, at, header, rows):
-        return name, [f"### {name} {{#{name}}}", self.comments[at], table(header, rows)]
+    def _section(self, name, location, header, rows):
+        return name, [f"### {name} {{#{name}}}", self.comments[location], table(header, rows)]
 
-    def _fields(self, message, at):
-        oneofs = dict(enumerate(_children(message, "oneof_decl", at)))
-        for field, field_at in _children(message, "field", at):
+    def _fields(self, message, location):
+        oneofs = dict(enumerate(_children(message, "oneof_decl", location)))
+        for field, field_location in _children(message, "field", location):
             name = f"`{field.name}`"
             if field.HasField("oneof_index") and not field.proto3_optional:
-                if field.oneof_index in oneofs:  # The first member introduces its oneof.
-                    oneof, oneof_at = oneofs.pop(field.oneof_index)
-                    yield [f"`{oneof.name}`", "oneof", self.comments[oneof_at]]
+                if field.oneof_index in oneofs:  # Emit a oneof's row before its first field.
+                    oneof, oneof_location = oneofs.pop(field.oneof_index)
+                    yield [f"`{oneof.name}`", "oneof", self.comments[oneof_location]]
                 name += f" (in `{message.oneof_decl[field.oneof_index].name}`)"
-            yield [name, self._type(field, message), self.comments[field_at]]
+            yield [name, self._type(field, message), self.comments[field_location]]
 
     def _type(self, field, message):
         for entry in message.nested_type:
@@ -102,7 +104,9 @@ class _Page:
         return f"[{name}](#{name})"
 
 
-def _children(parent, field, at):
+def _children(parent, field, location):
     """Returns the elements of a repeated descriptor field, each with its location."""
     number = parent.DESCRIPTOR.fields_by_name[field].number
-    return [(child, (*at, number, index)) for index, child in enumerate(getattr(parent, field))]
+    return [
+        (child, (*location, number, index)) for index, child in enumerate(getattr(parent, field))
+    ]

@@ -5,7 +5,7 @@ import statistics
 from dataclasses import dataclass
 
 from ..plan import REFERENCE_LOAD
-from .cells import fault, group_by, load, successful_cells, recovery_s, scale, system
+from .cells import fault, group_by, load, recovery_s, scale, successful_cells, system
 
 
 @dataclass(frozen=True)

@@ -26,7 +26,7 @@ class Node:
 class Deployment(abc.ABC):
     """One instance of a system. Not thread-safe; failures raise CompareError."""
 
-    outlives_run = False
+    outlives_run = False  # if True, the harness must drop its collections afterwards
 
     @abc.abstractmethod
     def nodes(self, role):
