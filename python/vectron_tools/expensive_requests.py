@@ -1,7 +1,8 @@
 """Generates REST requests that are legal and small, but expensive to execute.
 
-The cost of each is the product of a size in the request and a size in the data that `load` stores.
-Meanwhile, `Probe` checks that another collection and the placement group keep responding.
+Each cost grows with request size times the size of the data that `load` stores (for example, filter
+conditions times payload values).
+While they run, `Probe` checks that another collection and the placement group keep responding.
 """
 
 import concurrent.futures
@@ -64,7 +65,7 @@ def load(node, **settings):
 
 
 def filters(rng):
-    """Filters by name. None matches a point, so evaluation cannot stop early."""
+    """Returns expensive filters by name. They match no point, so evaluation cannot stop early."""
 
     def many(condition):
         return {"should": [condition] * rng.randint(2_000, 4_000)}
@@ -96,7 +97,7 @@ def filters(rng):
     }
 
 
-def _filter_uses(condition):
+def _requests_using_filter(condition):
     nearest = {"query": [1] * 64, "using": "dense"}
     points = [{"id": i, "vector": {"dense": [9] * 64}} for i in LARGE_IDS]
     return [
@@ -118,7 +119,7 @@ def filtered(rng):
     return [
         Request(f"{name} filter", method, COLLECTION + path, body)
         for name, condition in filters(rng).items()
-        for method, path, body in _filter_uses(condition)
+        for method, path, body in _requests_using_filter(condition)
     ]
 
 
@@ -186,9 +187,9 @@ def amplified(rng):
 
 
 class Probe:
-    """A context manager that uses a collection of its own through every node in the background.
+    """Context manager that sends background requests for a separate collection to every node.
 
-    Leaving it raises if a request failed or took longer than `timeout_s`.
+    On exit, raises if a request failed or took longer than `timeout_s`.
     """
 
     PATH = "/collections/probe"
@@ -212,7 +213,7 @@ class Probe:
         _call(self._nodes[0], "DELETE", self.PATH)
 
     def check(self):
-        """One round of requests, which pass through each thread pool of each node."""
+        """Sends one round of requests that exercises every thread pool of every node."""
         fusion = {
             "prefetch": {"query": [1, 1], "filter": {"must": [{"has_id": [1]}]}},
             "query": {"fusion": "rrf"},

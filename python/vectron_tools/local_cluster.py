@@ -15,7 +15,7 @@ from vectron_tools import vectron_process
 STATE_FILE = "cluster.json"
 
 
-class _Process:
+class _AttachedProcess:
     """A Popen-like handle for a server that another program started."""
 
     def __init__(self, pid, data_dir):
@@ -112,7 +112,7 @@ class Cluster:
         self.binary = pathlib.Path(binary).resolve()
         self.directory = pathlib.Path(directory).resolve()
         self.extra_args = list(extra_args)
-        self.node_args = list(node_args)  # extra flags for each of the first nodes
+        self.node_args = list(node_args)  # node_args[i] has extra flags for node i + 1
         self.env = env
         self.nodes = []
         self._load()
@@ -128,7 +128,7 @@ class Cluster:
             peers = ",".join(f"127.0.0.1:{each['internal']}" for each in ports)
             bootstrap_args = ["--peers", peers] if node_count > 1 else []
             for each in ports:
-                self._append(each, bootstrap_args)
+                self._append_node(each, bootstrap_args)
         started = [node for node in self.nodes if not node.is_running]
         for node in started:
             node.spawn()
@@ -141,7 +141,7 @@ class Cluster:
         """Joins a new node to the cluster and returns it."""
         members = ",".join(node.internal_address for node in self.nodes)
         ports = dict(zip(("http", "grpc", "internal"), free_ports(3)))
-        node = self._append(ports, ["--join", members, *args])
+        node = self._append_node(ports, ["--join", members, *args])
         node.spawn()
         self._save()
         node.wait_ready(timeout_s)
@@ -233,7 +233,7 @@ class Cluster:
 
     # Saved state --------------------------------------------------------------
 
-    def _append(self, ports, args):
+    def _append_node(self, ports, args):
         node_args = self.node_args[len(self.nodes)] if len(self.nodes) < len(self.node_args) else []
         node = Node(
             self.binary,
@@ -273,7 +273,7 @@ class Cluster:
                 self.env,
             )
             if entry["pid"] is not None:
-                process = _Process(entry["pid"], node.data_dir)
+                process = _AttachedProcess(entry["pid"], node.data_dir)
                 if process.poll() is None:
                     node.process = process
                     node.wait_ports()

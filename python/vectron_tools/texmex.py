@@ -64,7 +64,7 @@ def find_texmex(directory):
 
 
 def read_idx(path, dimensions):
-    """(shape, bytes) of a gzip-compressed IDX file of unsigned bytes."""
+    """Returns (shape, bytes) of a gzip-compressed IDX file of unsigned bytes."""
     with gzip.open(path) as file:
         data = file.read()
     if data[:4] != bytes([0, 0, 8, dimensions]):

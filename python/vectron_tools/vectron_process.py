@@ -94,12 +94,12 @@ class Server:
             *self.args,
         ]
         with open(self.log_path, "ab") as log:
-            # A separate process group sends Ctrl-C only to the caller, which then stops the server
-            # gracefully. Avoid setsid: Linux autogroups would give each server an equal CPU share,
-            # so one server's background threads could delay another's requests.
+            # With a separate process group, Ctrl-C reaches only the caller, which then stops the
+            # server gracefully. Avoid setsid: Linux autogroups would give each server an equal CPU
+            # share, so one server's background threads could delay another's requests.
             self.process = subprocess.Popen(
                 command, stdin=subprocess.DEVNULL, stdout=log, stderr=log, env=env, process_group=0
-            )  # Python 3.11
+            )  # process_group requires Python 3.11
 
     def start(self, timeout_s=60):
         self.spawn()
@@ -181,7 +181,7 @@ class Server:
     # Requests -----------------------------------------------------------------
 
     def http(self, method, path, body=None, timeout_s=60):
-        """(status, decoded JSON or text) of one REST request."""
+        """Sends a REST request and returns (status, decoded JSON or text)."""
         data = None if body is None else json.dumps(body).encode()
         headers = {"Content-Type": "application/json"}
         if "VECTRON_API_KEY" in self.env:

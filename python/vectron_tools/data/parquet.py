@@ -241,13 +241,13 @@ def _lists(values, lengths):
 
 
 def _vector_column(vectors, config):
-    if config.get("arrow_type") == "VECTOR_KIND_SPARSE":
+    if config.get("kind") == "VECTOR_KIND_SPARSE":
         indices = pa.array([v and v.indices for v in vectors], pa.list_(pa.uint32()))
         values = _float_lists([v and v.values for v in vectors])
         return pa.StructArray.from_arrays(
             [indices, values], ["indices", "values"], mask=values.is_null()
         )
-    if config.get("arrow_type") == "VECTOR_KIND_MULTI":
+    if config.get("kind") == "VECTOR_KIND_MULTI":
         step = config["dimension"] * FLOAT.itemsize
         data = b"".join(v.values for v in vectors if v)
         rows = _float_lists([data[at : at + step] for at in range(0, len(data), step)])

@@ -23,7 +23,7 @@ auth::Session* SessionOf(Call* call) {
 }
 
 // The base class of client-facing gRPC services. Each method runs only for an authenticated caller,
-// and its request is parsed and converted within a budget.
+// and its request is parsed and converted within the memory budget `options.decode_budget`.
 class ClientService : public net::Service {
  protected:
   ClientService(std::string name, const GrpcServiceOptions& options)

@@ -9,7 +9,7 @@
 namespace vectron::api {
 namespace {
 
-void FillReport(const cluster::ReplicaReport& replica, v1::ReplicaStatus* out) {
+void FillReplicaStatus(const cluster::ReplicaReport& replica, v1::ReplicaStatus* out) {
   out->set_shard_id(replica.shard.value());
   out->set_replica_id(replica.replica.value());
   out->set_is_leader(replica.is_leader);
@@ -36,7 +36,7 @@ void FillNode(const cluster::ClusterStatus::Node& node, v1::WorkerStatus* out) {
     out->set_last_heartbeat_ms_ago(*node.last_heartbeat_ms_ago);
   }
   for (const cluster::ReplicaReport& replica : node.replicas) {
-    FillReport(replica, out->add_replicas());
+    FillReplicaStatus(replica, out->add_replicas());
   }
 }
 
