@@ -82,16 +82,16 @@ TEST(Deletion, ReleasesMemoryAfterPeak) {
   const Vectors vectors = ClusteredVectors(kCount, 8, 1, 1);
   auto slots = PutAll(*index, vectors);
   LinkAll(*index);
-  const uint64_t built = index->Stats().memory_bytes;
+  const uint64_t initial_bytes = index->Stats().memory_bytes;
   for (int round = 0; round < 3; ++round) {
     for (size_t i = 0; i < kCount; ++i) {
       Replace(*index, &slots[i], vectors[i], i);
     }
-    EXPECT_GT(index->Stats().memory_bytes, built * 3 / 2);
+    EXPECT_GT(index->Stats().memory_bytes, initial_bytes * 3 / 2);
     LinkAll(*index);
     ConsolidateAll(*index);
     EXPECT_EQ(index->Stats().slot_count, 2 * kCount);
-    EXPECT_LT(index->Stats().memory_bytes, built * 3 / 2);
+    EXPECT_LT(index->Stats().memory_bytes, initial_bytes * 3 / 2);
     for (size_t i = 0; i < kCount; i += 997) {
       ASSERT_EQ(index->GetVector(slots[i]).value(), vectors[i]);
     }
@@ -140,7 +140,7 @@ TEST(Deletion, ConsolidatesDeletedClusterThatObstructsSearches) {
   const Vectors vectors = ClusteredVectors(kCount, 8, 1);
   PutAll(*index, vectors);
   LinkAll(*index);
-  // A wider beam can get past the smaller cluster.
+  // Searches get past the smaller cluster of deleted nodes by widening the beam.
   for (const size_t deleted : {40, 1000}) {
     SearchOptions options;
     options.exact = true;
@@ -152,13 +152,13 @@ TEST(Deletion, ConsolidatesDeletedClusterThatObstructsSearches) {
 
     options = {};
     options.ef = 10;
-    const std::vector<Hit> left(nearest.end() - 10, nearest.end());
+    const std::vector<Hit> nearest_live(nearest.end() - 10, nearest.end());
     for (int i = 0; i < 5; ++i) {
-      EXPECT_EQ(SearchOrDie(*index, vectors[deleted], options), left);
+      EXPECT_EQ(SearchOrDie(*index, vectors[deleted], options), nearest_live);
     }
     ConsolidateAll(*index);
     EXPECT_EQ(index->Stats().deleted_count, 0u);
-    EXPECT_EQ(SearchOrDie(*index, vectors[deleted], {}).size(), left.size());
+    EXPECT_EQ(SearchOrDie(*index, vectors[deleted], {}).size(), nearest_live.size());
   }
 }
 

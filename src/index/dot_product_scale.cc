@@ -11,9 +11,10 @@ namespace {
 
 // Exponent of the largest component after scaling. Products with the smallest floats are then
 // normal numbers, and products with the longest supported vectors do not overflow.
-constexpr int kExponent = 30;
+constexpr int kScaledExponent = 30;
 
-// Compares bit patterns without the sign, which order like the absolute values and compare faster.
+// Returns the largest absolute value in `vector`. Compares bit patterns without the sign bit, which
+// have the same order as the absolute values and are faster to compare.
 float LargestComponent(std::span<const float> vector) {
   uint32_t largest = 0;
   for (const float x : vector) largest = std::max(largest, std::bit_cast<uint32_t>(x) << 1 >> 1);
@@ -37,8 +38,8 @@ DotProductScale::DotProductScale(Metric metric, std::span<const float> vector,
     : vector_(vector) {
   if (metric != Metric::kDot) return;
   const float largest = LargestComponent(vector);
-  if (largest >= kLargestMin || largest == 0) return;
-  factor_ = std::ldexp(1.0, kExponent - std::ilogb(largest));
+  if (largest >= kScalingThreshold || largest == 0) return;
+  factor_ = std::ldexp(1.0, kScaledExponent - std::ilogb(largest));
   scratch->resize(vector.size());
   std::transform(vector.begin(), vector.end(), scratch->begin(),
                  [this](float x) { return static_cast<float>(x * factor_); });

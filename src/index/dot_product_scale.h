@@ -14,7 +14,7 @@ class DotProductScale {
  public:
   // A vector is scaled if its largest component is below this value. Larger vectors keep full
   // precision in products with vectors of magnitude 1e-30.
-  static constexpr float kLargestMin = 1.0f / 128;
+  static constexpr float kScalingThreshold = 1.0f / 128;
 
   // No scaling.
   DotProductScale() = default;

@@ -10,7 +10,7 @@ namespace vectron::index {
 namespace {
 
 // Enough for an index that is too small to have codes, and for the candidates of one insertion.
-constexpr uint64_t kCacheLineCount = 1024;
+constexpr uint64_t kCacheEntryCount = 1024;
 
 Status& ThreadReadError() {
   thread_local Status error;
@@ -28,10 +28,10 @@ ExternalVectors::ExternalVectors(size_t dimension, std::shared_ptr<const VectorS
     : dimension_(dimension),
       source_(std::move(source)),
       context_(std::move(context)),
-      cache_(RoundUp(sizeof(CacheLine) + dimension * sizeof(float), alignof(CacheLine))) {}
+      cache_(RoundUp(sizeof(CacheEntry) + dimension * sizeof(float), alignof(CacheEntry))) {}
 
 bool ExternalVectors::Reserve(uint64_t count) {
-  return fingerprints_.Reserve(count) && cache_.Reserve(std::min(count, kCacheLineCount));
+  return fingerprints_.Reserve(count) && cache_.Reserve(std::min(count, kCacheEntryCount));
 }
 
 void ExternalVectors::Write(Slot slot, const float* vector) {
@@ -61,20 +61,20 @@ bool ExternalVectors::TryRead(Slot slot, float* vector) const {
 Status ExternalVectors::TakeError() { return std::exchange(ThreadReadError(), OkStatus()); }
 
 bool ExternalVectors::ReadCache(Slot slot, float* vector) const {
-  CacheLine* const line = cache_.At<CacheLine>(slot % kCacheLineCount);
-  if (line->is_busy.exchange(true, std::memory_order_acquire)) return false;
-  const bool is_hit = line->fingerprint != 0 && line->fingerprint == fingerprints_[slot];
-  if (is_hit) std::memcpy(vector, line + 1, dimension_ * sizeof(float));
-  line->is_busy.store(false, std::memory_order_release);
+  CacheEntry* const entry = cache_.At<CacheEntry>(slot % kCacheEntryCount);
+  if (entry->is_busy.exchange(true, std::memory_order_acquire)) return false;
+  const bool is_hit = entry->fingerprint != 0 && entry->fingerprint == fingerprints_[slot];
+  if (is_hit) std::memcpy(vector, entry + 1, dimension_ * sizeof(float));
+  entry->is_busy.store(false, std::memory_order_release);
   return is_hit;
 }
 
 void ExternalVectors::FillCache(Slot slot, const float* vector) const {
-  CacheLine* const line = cache_.At<CacheLine>(slot % kCacheLineCount);
-  if (line->is_busy.exchange(true, std::memory_order_acquire)) return;
-  line->fingerprint = fingerprints_[slot];
-  std::memcpy(static_cast<void*>(line + 1), vector, dimension_ * sizeof(float));
-  line->is_busy.store(false, std::memory_order_release);
+  CacheEntry* const entry = cache_.At<CacheEntry>(slot % kCacheEntryCount);
+  if (entry->is_busy.exchange(true, std::memory_order_acquire)) return;
+  entry->fingerprint = fingerprints_[slot];
+  std::memcpy(static_cast<void*>(entry + 1), vector, dimension_ * sizeof(float));
+  entry->is_busy.store(false, std::memory_order_release);
 }
 
 }  // namespace vectron::index

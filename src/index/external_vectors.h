@@ -27,7 +27,7 @@ class ExternalVectors {
  public:
   // Callbacks into the rest of the index. Called under the reader's epoch guard.
   struct Context {
-    // Returns the label of the slot, or nullopt unless it holds a vector that is not deleted.
+    // Returns the label of the slot, or nullopt if the slot is empty or its vector is deleted.
     std::function<std::optional<uint64_t>(Slot slot)> live_label;
     // Writes a finite substitute for a vector that cannot be read.
     std::function<void(Slot slot, float* vector)> approximate;
@@ -47,16 +47,16 @@ class ExternalVectors {
   // Like Read, but returns false instead of approximating.
   bool TryRead(Slot slot, float* vector) const;
 
-  // Distance computations cannot fail, so a failed read is approximated too, and reported here.
-  // Returns and clears the calling thread's first such error. An operation that must return exact
-  // results calls this before it starts and when it ends.
+  // Returns and clears the calling thread's first read error. Distance computations cannot return
+  // errors, so Read substitutes an approximation and records the error instead. An operation that
+  // must return exact results calls this before it starts and when it ends.
   static Status TakeError();
 
   uint64_t memory_bytes() const { return fingerprints_.memory_bytes() + cache_.memory_bytes(); }
 
  private:
   // An entry of the direct-mapped cache. The vector follows it in memory.
-  struct CacheLine {
+  struct CacheEntry {
     std::atomic<bool> is_busy;  // A thread that finds it set bypasses the cache.
     uint64_t fingerprint;       // 0 if empty.
   };

@@ -7,15 +7,16 @@ namespace vectron::index {
 namespace {
 
 // Cost of reading one match from the bitmap during a scan, in nanoseconds.
-constexpr double kScanMatch = 5;
+constexpr double kScanMatchCost = 5;
 // For each unvisited matching neighbor, a search also encounters one that it has visited.
 constexpr double kRevisitFactor = 2;
 // Cost of expanding a node, relative to an unfiltered search. Inline filtering also tests the
 // neighbors and inserts them into the results. A two-hop search evaluates more new neighbors,
 // because it gathers them until it has a full list.
-constexpr double kInlineExpansions = 1.3;
-constexpr double kTwoHopExpansions = 2.5;
-// With fewer matches within two hops, the subgraph of matches becomes too disconnected.
+constexpr double kInlineExpandFactor = 1.3;
+constexpr double kTwoHopExpandFactor = 2.5;
+// Minimum expected number of matches within two hops of a node for the two-hop plan. With fewer,
+// the subgraph of matches is too disconnected.
 constexpr double kTwoHopMatchesMin = 28;
 
 double Selectivity(const FilterStats& stats) {
@@ -25,8 +26,8 @@ double Selectivity(const FilterStats& stats) {
 
 // Below this selectivity, even clustered matches are so fragmented that a graph search misses some.
 constexpr double kClusteredSelectivityMin = 0.005;
-// With fewer matches, too few seeds are sampled to cover a small separate cluster, which may
-// contain the nearest ones.
+// Minimum number of matches for a graph search over clustered matches. With fewer, too few seeds
+// are sampled to cover a small separate cluster, which may contain the nearest matches.
 constexpr uint64_t kClusteredCountMin = 1600;
 
 // Returns the selectivity that a traversal of the matches encounters.
@@ -40,10 +41,10 @@ double EffectiveSelectivity(const FilterStats& stats) {
 double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t slot_count) {
   constexpr size_t kMatches = 16;
   constexpr size_t kMatchesMin = 3;
-  constexpr uint64_t kDivisor = 64;   // Test at most 1/64 of the slots.
-  constexpr double kPassedMin = 0.2;  // Below this, a graph search misses some distant matches.
+  constexpr uint64_t kSlotDivisor = 64;  // Test at most 1/64 of the slots.
+  constexpr double kPassRateMin = 0.2;   // Below this, a graph search misses some distant matches.
   std::vector<Slot> matches;
-  filter.Sample(slot_count, kMatches, slot_count / kDivisor, &matches);
+  filter.Sample(slot_count, kMatches, slot_count / kSlotDivisor, &matches);
   if (matches.size() < kMatchesMin) return 0;
   std::vector<Slot> neighbors;
   size_t checked_count = 0;
@@ -61,7 +62,7 @@ double SampleLocalSelectivity(const Graph& graph, SlotFilter& filter, uint64_t s
   }
   const double fraction =
       checked_count > 0 ? static_cast<double>(passed) / static_cast<double>(checked_count) : 0;
-  return fraction >= kPassedMin ? fraction : 0;
+  return fraction >= kPassRateMin ? fraction : 0;
 }
 
 double CostOf(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs) {
@@ -73,18 +74,18 @@ double CostOf(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs)
     case FilterPlan::kScan: {
       const double row = costs.ScanRow(matches * static_cast<double>(stats.row_bytes));
       return (stats.has_bitmap_filter ? 0 : linked * costs.filter_check) +
-             matches * (kScanMatch + row);
+             matches * (kScanMatchCost + row);
     }
     case FilterPlan::kTwoHop: {
       const double checked_count =
           std::min(kRevisitFactor * degree / EffectiveSelectivity(stats), degree * degree);
-      return ef * (kTwoHopExpansions * costs.expand + checked_count * costs.filter_check);
+      return ef * (kTwoHopExpandFactor * costs.expand + checked_count * costs.filter_check);
     }
     case FilterPlan::kInline:
     case FilterPlan::kAuto:
       break;
   }
-  return std::min(ef / Selectivity(stats), linked) * kInlineExpansions * costs.expand;
+  return std::min(ef / Selectivity(stats), linked) * kInlineExpandFactor * costs.expand;
 }
 
 bool CanSearchClustered(const FilterStats& stats) {
@@ -93,11 +94,12 @@ bool CanSearchClustered(const FilterStats& stats) {
 
 size_t NodesToProbe(FilterPlan plan, const FilterStats& stats, const PlanCosts& costs) {
   constexpr double kDivisor = 32;  // Spend 1/32 of the plan's cost on probing.
-  // Descending to the start node costs about a dozen expansions.
+  // Plans that cost fewer node expansions than this are not probed, because the descent to the
+  // start node alone costs about a dozen expansions.
   constexpr double kPlanNodesMin = 160;
   if (plan == FilterPlan::kInline) return kProbeNodesMin;
   const double ef = static_cast<double>(stats.ef);
-  const double nodes = CostOf(plan, stats, costs) / (kInlineExpansions * costs.expand);
+  const double nodes = CostOf(plan, stats, costs) / (kInlineExpandFactor * costs.expand);
   if (nodes < std::max(ef, kPlanNodesMin)) return 0;
   if (stats.has_bitmap_filter) return kProbeNodesMin;
   return std::max(static_cast<size_t>(std::min(nodes / kDivisor, ef)), kProbeNodesMin);

@@ -173,7 +173,7 @@ TEST(FilterPlanner, PlanDependsOnCosts) {
   EXPECT_EQ(ChoosePlan(stats, costs), FilterPlan::kScan);
 }
 
-// A few matches do not require a scan if they are clustered.
+// A selective filter does not require a scan if its matches are clustered.
 TEST(FilterPlanner, UsesTwoHopForClusteredMatches) {
   FilterStats stats{
       .matches = 10'000, .linked = 1'000'000, .ef = 128, .degree = 32, .row_bytes = 128};
@@ -287,7 +287,7 @@ IndexOptions Options() {
 }
 
 // Returns the slots of `vectors`, sorted by increasing distance from `point`.
-std::vector<Slot> ByDistance(const Vectors& vectors, const std::vector<float>& point) {
+std::vector<Slot> SlotsByDistance(const Vectors& vectors, const std::vector<float>& point) {
   std::vector<std::pair<double, Slot>> order;
   for (Slot slot = 0; slot < vectors.size(); ++slot) {
     order.emplace_back(testing::TrueDistance(Metric::kL2, point, vectors[slot]), slot);
@@ -359,7 +359,7 @@ TEST_P(EveryPlan, FindsMatchesFarFromTheQuery) {
   const Vectors queries = ClusteredVectors(20, 24, 2);
   for (const size_t matches : {3000u, 1000u, 100u, 3u}) {
     for (const auto& query : queries) {
-      const std::vector<Slot> order = ByDistance(vectors_, query);
+      const std::vector<Slot> order = SlotsByDistance(vectors_, query);
       const Bitmap bitmap = BitmapOf({order.end() - static_cast<ptrdiff_t>(matches), order.end()});
       SearchOptions options;
       options.filter_slots = bitmap.get();
@@ -468,8 +468,8 @@ class CountedPredicate : public ::testing::Test {
   static void TearDownTestSuite() { index_.reset(); }
 
   // Adds the `matches` vectors nearest to vector `pivot` to the matching set.
-  void AddAround(Slot pivot, size_t matches) {
-    const std::vector<Slot> order = ByDistance(vectors_, vectors_[pivot]);
+  void AddMatchesAround(Slot pivot, size_t matches) {
+    const std::vector<Slot> order = SlotsByDistance(vectors_, vectors_[pivot]);
     matches_.insert(order.begin(), order.begin() + static_cast<ptrdiff_t>(matches));
   }
 
@@ -509,7 +509,7 @@ class CountedPredicate : public ::testing::Test {
 };
 
 TEST_F(CountedPredicate, FindsClusteredMatchesWithoutFullScan) {
-  AddAround(77, kMatches);
+  AddMatchesAround(77, kMatches);
   const Outcome outcome = Search(kMatches);
   EXPECT_GE(outcome.recall, 0.98);
   EXPECT_LT(outcome.checked_fraction, 0.8);
@@ -517,8 +517,8 @@ TEST_F(CountedPredicate, FindsClusteredMatchesWithoutFullScan) {
 
 TEST_F(CountedPredicate, BorderSearchFindsMatchNotLinkedFromOtherMatches) {
   constexpr size_t kClustered = 39;
-  AddAround(77, kClustered);
-  matches_.insert(ByDistance(vectors_, vectors_[77])[600]);
+  AddMatchesAround(77, kClustered);
+  matches_.insert(SlotsByDistance(vectors_, vectors_[77])[600]);
   const Outcome outcome = Search(kClustered + 1);
   EXPECT_GE(outcome.recall, 0.98);
   EXPECT_LT(outcome.checked_fraction, 0.8);
@@ -527,9 +527,9 @@ TEST_F(CountedPredicate, BorderSearchFindsMatchNotLinkedFromOtherMatches) {
 // The few matches outside the cluster may be the nearest ones.
 TEST_F(CountedPredicate, FindsMatchesOutsideCluster) {
   const Vectors queries = ClusteredVectors(20, 24, 2);
-  AddAround(77, kMatches - 2);
-  matches_.insert(ByDistance(vectors_, queries[0])[500]);
-  matches_.insert(ByDistance(vectors_, queries[1])[700]);
+  AddMatchesAround(77, kMatches - 2);
+  matches_.insert(SlotsByDistance(vectors_, queries[0])[500]);
+  matches_.insert(SlotsByDistance(vectors_, queries[1])[700]);
   EXPECT_EQ(Search(kMatches).recall, 1);
 }
 
@@ -544,9 +544,9 @@ TEST_F(CountedPredicate, ScatteredMatchesAreAllFound) {
 TEST_F(CountedPredicate, InexactCountDoesNotReduceRecall) {
   constexpr size_t kOutsideCluster = 10;
   const Vectors queries = ClusteredVectors(20, 24, 2);
-  AddAround(77, 290);
+  AddMatchesAround(77, 290);
   for (size_t i = 0; i < kOutsideCluster; ++i) {
-    matches_.insert(ByDistance(vectors_, queries[i])[2'000]);
+    matches_.insert(SlotsByDistance(vectors_, queries[i])[2'000]);
   }
   const size_t count = matches_.size();
   for (const size_t estimate : {count * 95 / 100, count * 97 / 100, count, count * 103 / 100}) {
@@ -555,8 +555,8 @@ TEST_F(CountedPredicate, InexactCountDoesNotReduceRecall) {
 }
 
 TEST_F(CountedPredicate, TooSmallCountDoesNotReduceRecall) {
-  AddAround(77, kMatches / 2);
-  AddAround(78, kMatches / 2);
+  AddMatchesAround(77, kMatches / 2);
+  AddMatchesAround(78, kMatches / 2);
   EXPECT_GE(Search(kMatches / 2).recall, 0.98);
   EXPECT_GE(Search(kMatches / 4).recall, 0.98);
 }
@@ -581,7 +581,7 @@ TEST(Predicate, FindsNearbyMatchesWithFewPredicateCalls) {
   LinkAll(*index);
 
   for (Slot pivot = 0; pivot < 5; ++pivot) {
-    const std::vector<Slot> order = ByDistance(vectors, vectors[pivot]);
+    const std::vector<Slot> order = SlotsByDistance(vectors, vectors[pivot]);
     // Use more or fewer matches than ef. With fewer, the search needs extra nodes to decide that it
     // can stop.
     const std::set<Slot> matches(order.begin(), order.begin() + (pivot % 2 == 0 ? 300 : 30));

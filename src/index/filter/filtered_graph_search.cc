@@ -7,11 +7,13 @@
 namespace vectron::index {
 namespace {
 
-// InlineFilter checks the recent pass rate after the first nodes, and then at this interval.
+// InlineFilter checks the fraction of recent candidates that passed the filter after
+// InlineFilterBounds::nodes_min expansions, and then at this interval.
 constexpr size_t kPassRateCheckInterval = 24;
 constexpr size_t kPassRateDivisor = 5;  // The minimum pass rate is 1/5.
-// With fewer matches within two hops of the start, the matches are considered far from the query.
-constexpr size_t kNearbyMin = 4;
+// If fewer than this many matches lie within two hops of the start node, the matches are considered
+// far from the query.
+constexpr size_t kNearbyMatchesMin = 4;
 // Number of sampled matches that seed TwoHop. For far matches, up to 1/kSeedSampleDivisor of the
 // slots are tested, so that the seeds also cover smaller clusters.
 constexpr size_t kSeeds = 16;
@@ -24,10 +26,10 @@ static_assert(kSeedsFar < GraphSearchScratch::kDegreeMax);
 constexpr size_t kFloodSeeds = 16;
 constexpr uint64_t kFloodSampleDivisor = 32;
 // FloodFill succeeds if the ratio of found to expected matches is in this range.
-constexpr double kFloodedMin = 0.994;
-constexpr double kFloodedMax = 1.1;
-// At or above this ratio, a border search looks for the remaining matches, provided that it
-// reads at most one link per kBorderDivisor slots.
+constexpr double kFloodedRatioMin = 0.994;
+constexpr double kFloodedRatioMax = 1.1;
+// If FloodFill finds too few matches but the ratio is at least kBorderSearchMin, SearchBorder looks
+// for the remaining matches, provided that it reads at most one link per kBorderDivisor slots.
 constexpr double kBorderSearchMin = 0.97;
 constexpr uint64_t kBorderDivisor = 3;
 // The LossyVisitedSet of tested slots is sized like that of a search with ef = node count / 4, up
@@ -64,7 +66,7 @@ TraversalResult FilteredGraphSearch::InlineFilter(const PreparedQuery& query, Ca
   pool.Insert(start.distance, start.slot);
   if (filter_.Passes(start.slot)) found->Insert(start.distance, start.slot);
 
-  size_t offered = 0;
+  size_t tested = 0;
   size_t passed = 0;
   size_t next_check = bounds.nodes_min;
   bool matches_exhausted = false;  // Set when no more matches are expected.
@@ -79,10 +81,10 @@ TraversalResult FilteredGraphSearch::InlineFilter(const PreparedQuery& query, Ca
       return TraversalResult::kNeedsFallback;
     }
     if (expanded == next_check) {
-      matches_exhausted = found->size() < beam.width && passed * kPassRateDivisor < offered;
+      matches_exhausted = found->size() < beam.width && passed * kPassRateDivisor < tested;
       if (matches_exhausted && found->size() < bounds.matches_min)
         return TraversalResult::kNeedsFallback;
-      offered = passed = 0;
+      tested = passed = 0;
       next_check += kPassRateCheckInterval;
     }
     size_t count = 0;
@@ -99,7 +101,7 @@ TraversalResult FilteredGraphSearch::InlineFilter(const PreparedQuery& query, Ca
       const float distance = scratch_.distances[i];
       if (!(distance < bound)) continue;
       if (pool.Insert(distance, scratch_.slots[i])) PrefetchLinks(graph_, scratch_.slots[i]);
-      ++offered;
+      ++tested;
       if (!filter_.Passes(scratch_.slots[i])) continue;
       ++passed;
       found->Insert(distance, scratch_.slots[i]);
@@ -123,7 +125,7 @@ TraversalResult FilteredGraphSearch::TwoHop(const PreparedQuery& query, Slot sta
   VisitedSet& visited = scratch_.visited;
   visited.Reset(slot_limit_);
   size_t count = GatherTwoHops(start);
-  const bool far = count < kNearbyMin;
+  const bool far = count < kNearbyMatchesMin;
   const Beam beam = choose_beam(far);
   if (beam.width == 0) return TraversalResult::kNeedsFallback;
   scratch_.pool.Reset(beam.width_max());
@@ -149,18 +151,18 @@ TraversalResult FilteredGraphSearch::FloodFill(const PreparedQuery& query, uint6
   scratch_.lossy_visited.Reset(std::min<size_t>(matches / kNodesPerVisitedEf, kVisitedEfMax));
   flooded_.clear();
   const double expected = static_cast<double>(matches);
-  const auto flooded_max = static_cast<size_t>(expected * kFloodedMax);
+  const auto flooded_max = static_cast<size_t>(expected * kFloodedRatioMax);
   const auto flooded = [&] { return static_cast<double>(flooded_.size()); };
   if (!FloodFrom(flood_seeds, flooded_max)) return TraversalResult::kAborted;
-  if (flooded() < kFloodedMin * expected) {
+  if (flooded() < kFloodedRatioMin * expected) {
     filter_.Sample(slot_limit_, kFloodSeeds, slot_limit_ / kFloodSampleDivisor, &seeds_);
     if (!FloodFrom(seeds_, flooded_max)) return TraversalResult::kAborted;
   }
-  if (flooded() >= kBorderSearchMin * expected && flooded() < kFloodedMin * expected) {
+  if (flooded() >= kBorderSearchMin * expected && flooded() < kFloodedRatioMin * expected) {
     const size_t first = flooded_.size();
     if (!SearchBorder() || !ContinueFlood(first, flooded_max)) return TraversalResult::kAborted;
   }
-  if (flooded() < kFloodedMin * expected || flooded_.size() > flooded_max)
+  if (flooded() < kFloodedRatioMin * expected || flooded_.size() > flooded_max)
     return TraversalResult::kNeedsFallback;
 
   scratch_.pool.Reset(ef);

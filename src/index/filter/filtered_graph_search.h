@@ -72,6 +72,8 @@ class FilteredGraphSearch {
   // Gathers the unvisited matches within two hops of `node` into the scratch and returns their
   // number.
   size_t GatherTwoHops(Slot node);
+  // Appends `slot` to the scratch batch at position `*count`, prefetches its row and increments
+  // `*count`.
   void Gather(Slot slot, size_t* count);
   void ScoreAndInsert(const PreparedQuery& query, size_t count);
   TraversalResult ExpandTwoHops(const PreparedQuery& query, const Beam& beam);
@@ -87,7 +89,7 @@ class FilteredGraphSearch {
   const uint64_t slot_limit_;
   GraphSearchScratch& scratch_;
   std::vector<Slot> seeds_;
-  std::vector<Slot> flooded_;
+  std::vector<Slot> flooded_;  // The matches that FloodFill has found, in breadth-first order.
 };
 
 }  // namespace vectron::index

@@ -10,7 +10,8 @@
 namespace vectron::index {
 namespace {
 
-// With fewer nodes, every plan takes only microseconds.
+// Costs are measured only for graphs with at least this many nodes. In smaller ones, every plan
+// takes only microseconds.
 constexpr uint64_t kLinkedMin = 4096;
 
 constexpr size_t kRowsPerBatch = 32;
@@ -26,9 +27,10 @@ double MedianCost(const Clock& clock, size_t repeats, Run&& run) {
   std::vector<double> costs;
   for (size_t i = 0; i < repeats && ChargeWork(work::kLookup); ++i) {
     const TimePoint start = clock.Now();
-    const size_t done = run(i);
+    const size_t op_count = run(i);
     const Duration time = clock.Now() - start;
-    if (done > 0) costs.push_back(static_cast<double>(time.count()) / static_cast<double>(done));
+    if (op_count > 0)
+      costs.push_back(static_cast<double>(time.count()) / static_cast<double>(op_count));
   }
   if (costs.empty()) return 0;
   const auto middle = costs.begin() + static_cast<ptrdiff_t>(costs.size() / 2);
@@ -169,11 +171,11 @@ double PlanCosts::ScanRow(double footprint_bytes) const {
 }
 
 PlanCosts DefaultCosts(size_t row_bytes, uint32_t degree) {
-  const double lines = static_cast<double>(row_bytes) / 64;
+  const double cache_lines = static_cast<double>(row_bytes) / 64;
   PlanCosts costs;
-  costs.scan_row = {4 + 5 * lines, 4 + 7 * lines};
-  costs.uncached_scan_row = 4 + 14 * lines;
-  costs.expand = 150 + 0.35 * degree * (56 + 10 * lines);
+  costs.scan_row = {4 + 5 * cache_lines, 4 + 7 * cache_lines};
+  costs.uncached_scan_row = 4 + 14 * cache_lines;
+  costs.expand = 150 + 0.35 * degree * (56 + 10 * cache_lines);
   costs.filter_check = 4;
   return costs;
 }
@@ -193,9 +195,10 @@ std::optional<PlanCosts> MeasureCosts(const CostSample& sample, GraphSearchScrat
   }
   measured.filter_check = MeasureFilterCheck(sample, near, scratch);
   if (!ChargeWork(work::kLookup)) return std::nullopt;
-  const bool all = measured.uncached_scan_row > 0 && measured.scan_row[0] > 0 &&
-                   measured.scan_row[1] > 0 && measured.expand > 0 && measured.filter_check > 0;
-  return all ? measured : costs;
+  const bool is_complete = measured.uncached_scan_row > 0 && measured.scan_row[0] > 0 &&
+                           measured.scan_row[1] > 0 && measured.expand > 0 &&
+                           measured.filter_check > 0;
+  return is_complete ? measured : costs;
 }
 
 bool PlanCostCache::IsUpToDate(uint64_t linked, uint64_t row_bytes) const {

@@ -13,11 +13,11 @@ constexpr size_t kEstimateSample = 32;
 
 SlotFilter::SlotFilter(const SearchOptions& options, const SlotBitmap& live)
     : live_(live),
-      slots_(options.filter_slots),
+      bitmap_(options.filter_slots),
       predicate_(options.filter ? &options.filter : nullptr),
-      count_(options.filter_count) {
-  if (slots_ == nullptr) return;
-  const roaring_array_t& containers = slots_->high_low_container;
+      match_count_(options.filter_count) {
+  if (bitmap_ == nullptr) return;
+  const roaring_array_t& containers = bitmap_->high_low_container;
   if (containers.size > 0) blocks_.resize(containers.keys[containers.size - 1] + size_t{1});
   for (int32_t i = 0; i < containers.size; ++i) {
     Block& block = blocks_[containers.keys[i]];
@@ -38,11 +38,11 @@ void SlotFilter::ConvertToBitset(Block* block) {
 
 SlotFilter::Iterator::Iterator(const SlotFilter& filter, uint64_t slot_count)
     : filter_(filter), slot_count_(slot_count) {
-  if (filter_.slots_ != nullptr) roaring_init_iterator(filter_.slots_, &iterator_);
+  if (filter_.bitmap_ != nullptr) roaring_init_iterator(filter_.bitmap_, &iterator_);
 }
 
 size_t SlotFilter::Iterator::Next(size_t count_max, Slot* slots) {
-  if (filter_.slots_ != nullptr) return NextFromBitmap(count_max, slots);
+  if (filter_.bitmap_ != nullptr) return NextFromBitmap(count_max, slots);
   size_t count = 0;
   while (count < count_max) {
     if (word_ == 0) {
@@ -75,26 +75,26 @@ size_t SlotFilter::Iterator::NextFromBitmap(size_t count_max, Slot* slots) {
 }
 
 uint64_t SlotFilter::EstimateCount(uint64_t slot_count, uint64_t live_count) {
-  if (!count_.has_value()) {
-    const uint64_t all = slots_ != nullptr ? roaring_bitmap_get_cardinality(slots_) : live_count;
+  if (!match_count_.has_value()) {
+    const uint64_t all = bitmap_ != nullptr ? roaring_bitmap_get_cardinality(bitmap_) : live_count;
     if (predicate_ == nullptr) {
-      count_ = all;
+      match_count_ = all;
     } else {
       std::vector<Slot> passed;
       constexpr uint64_t kTries = kEstimateSample * kTriesFactor;
-      const size_t checked_count = slots_ != nullptr
+      const size_t checked_count = bitmap_ != nullptr
                                        ? SampleBitmap(slot_count, kEstimateSample, kTries, &passed)
                                        : SampleLive(slot_count, kEstimateSample, kTries, &passed);
-      count_ = checked_count > 0 ? all * passed.size() / checked_count : 0;
+      match_count_ = checked_count > 0 ? all * passed.size() / checked_count : 0;
     }
   }
-  return std::min(*count_, live_count);
+  return std::min(*match_count_, live_count);
 }
 
 void SlotFilter::Sample(uint64_t slot_count, size_t count, uint64_t tries,
                         std::vector<Slot>* slots) {
   slots->clear();
-  if (slots_ != nullptr) {
+  if (bitmap_ != nullptr) {
     SampleBitmap(slot_count, count, tries, slots);
   } else {
     SampleLive(slot_count, count, tries, slots);
@@ -105,11 +105,11 @@ void SlotFilter::Sample(uint64_t slot_count, size_t count, uint64_t tries,
 // deterministic, so repeating a search gives the same results.
 size_t SlotFilter::SampleBitmap(uint64_t slot_count, size_t count, uint64_t tries,
                                 std::vector<Slot>* slots) {
-  const roaring_array_t& containers = slots_->high_low_container;
+  const roaring_array_t& containers = bitmap_->high_low_container;
   if (containers.size == 0) return 0;
   Random random(slot_count);
   roaring_uint32_iterator_t iterator;
-  roaring_init_iterator(slots_, &iterator);
+  roaring_init_iterator(bitmap_, &iterator);
   size_t checked_count = 0;
   for (uint64_t i = 0; i < tries && slots->size() < count; ++i) {
     if (!ChargeWork(work::kLookup)) break;

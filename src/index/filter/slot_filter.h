@@ -29,16 +29,16 @@ class SlotFilter {
   SlotFilter(const SearchOptions& options, const SlotBitmap& live);
 
   // Whether every live slot passes.
-  bool passes_all() const { return slots_ == nullptr && predicate_ == nullptr; }
+  bool passes_all() const { return bitmap_ == nullptr && predicate_ == nullptr; }
   // If true, iteration takes time proportional to the size of the bitmap rather than of the index.
-  bool has_bitmap() const { return slots_ != nullptr; }
+  bool has_bitmap() const { return bitmap_ != nullptr; }
   // If true, Passes may be arbitrarily slow.
   bool has_predicate() const { return predicate_ != nullptr; }
 
   bool Passes(Slot slot) { return IsLiveInBitmap(slot) && PassesPredicate(slot); }
   // Whether the slot is live and in the bitmap, if there is one.
   bool IsLiveInBitmap(Slot slot) {
-    return (slots_ == nullptr || BitmapContains(slot)) && live_.Test(slot);
+    return (bitmap_ == nullptr || BitmapContains(slot)) && live_.Test(slot);
   }
   // Whether the slot satisfies the predicate, if there is one.
   bool PassesPredicate(Slot slot) const { return predicate_ == nullptr || (*predicate_)(slot); }
@@ -104,9 +104,9 @@ class SlotFilter {
   size_t SampleLive(uint64_t slot_count, size_t count, uint64_t tries, std::vector<Slot>* slots);
 
   const SlotBitmap& live_;
-  const roaring_bitmap_t* const slots_;
+  const roaring_bitmap_t* const bitmap_;
   const std::function<bool(Slot)>* const predicate_;
-  std::optional<uint64_t> count_;
+  std::optional<uint64_t> match_count_;
   std::vector<Block> blocks_;  // Indexed by container key. Empty without a bitmap.
   std::vector<BitsetPtr> bitsets_;
 };
