@@ -123,7 +123,7 @@ def filtered(rng):
     ]
 
 
-def amplified(rng):
+def unfiltered(rng):
     """Requests that are expensive without a filter."""
 
     def batch(query, count):

@@ -169,7 +169,7 @@ class Faults:
 
     def expensive_requests(self):
         expensive_requests.load(self._target, shard_number=2)
-        requests = expensive_requests.amplified(self._rng) + expensive_requests.filtered(self._rng)
+        requests = expensive_requests.unfiltered(self._rng) + expensive_requests.filtered(self._rng)
         with expensive_requests.Probe(self._nodes):
             for each in self._rng.sample(requests, 5):
                 code, response = self._target.http(each.method, each.path + "?timeout=2", each.body)

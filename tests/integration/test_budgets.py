@@ -54,7 +54,7 @@ def test_expensive_requests_stay_within_budget_and_do_not_block_others(make_serv
         "64MiB",
     ).start()
     expensive.load(server, shard_number=2)
-    requests = expensive.amplified(rng) + rng.sample(expensive.filtered(rng), 12)
+    requests = expensive.unfiltered(rng) + rng.sample(expensive.filtered(rng), 12)
     rng.shuffle(requests)
 
     def send(request):

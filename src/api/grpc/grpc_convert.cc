@@ -78,7 +78,7 @@ StatusOr<VectorConfig> ToVectorConfig(const v1::VectorConfig& message) {
     return InvalidArgument(
         fmt::format("unknown datatype {}", static_cast<int>(message.datatype())));
   }
-  config.datatype = static_cast<Datatype>(message.datatype());  // The values are the same.
+  config.datatype = static_cast<Datatype>(message.datatype());  // Same enum values.
   if (message.kind() == v1::VECTOR_KIND_SPARSE) {
     config.kind = VectorKind::kSparse;
     config.metric = Metric::kDot;
@@ -121,7 +121,7 @@ void FillVectorConfig(const VectorConfig& config, v1::VectorConfig* out) {
 
 // `Message` is v1::Record or v1::ScoredRecord.
 template <typename Message>
-void FillContent(Record record, Message* out) {
+void FillRecordFields(Record record, Message* out) {
   FillPointId(record.id, out->mutable_id());
   out->set_version(record.version);
   if (record.order_value.has_value()) {
@@ -311,7 +311,8 @@ Status ParseReadOptions(const v1::ReadOptions& read, gateway::RequestOptions* op
       return InvalidArgument(
           fmt::format("unknown consistency {}", static_cast<int>(read.consistency())));
   }
-  // The token is searched for each shard, and copied for each stage of a query.
+  // Limit the session token's size, because it is scanned once per shard and copied for each stage
+  // of a query.
   constexpr int kTokenShardsMax = 65'536;
   if (read.session().shards_size() > kTokenShardsMax) {
     return MakeError(Reason::kLimitExceeded,
@@ -444,10 +445,10 @@ void FillToken(const SessionToken& token, v1::SessionToken* out) {
 
 void FillScoredRecord(ScoredRecord scored, v1::ScoredRecord* out) {
   out->set_score(scored.score);
-  FillContent(std::move(scored.record), out);
+  FillRecordFields(std::move(scored.record), out);
 }
 
-void FillRecord(Record record, v1::Record* out) { FillContent(std::move(record), out); }
+void FillRecord(Record record, v1::Record* out) { FillRecordFields(std::move(record), out); }
 
 void FillRecords(std::vector<Record> records, RepeatedPtrField<v1::Record>* out) {
   out->Reserve(static_cast<int>(records.size()));
@@ -512,7 +513,7 @@ v1::WriteOutcome ToWriteOutcome(const gateway::WriteReport& report,
                                 const std::vector<PointId>& ids) {
   // At two bits per point and after base64 encoding, the outcomes must fit into 8 KiB shared with
   // other trailers.
-  constexpr size_t kCountMax = 16'384;
+  constexpr size_t kPackedOutcomesMax = 16'384;
   absl::flat_hash_map<PointId, v1::WriteOutcome::PointOutcome> outcomes;
   outcomes.reserve(ids.size());
   for (const PointId& id : report.done) {
@@ -536,7 +537,7 @@ v1::WriteOutcome ToWriteOutcome(const gateway::WriteReport& report,
   message.set_done_count(counts[v1::WriteOutcome::POINT_OUTCOME_DONE]);
   message.set_not_done_count(counts[v1::WriteOutcome::POINT_OUTCOME_NOT_DONE]);
   message.set_unknown_count(counts[v1::WriteOutcome::POINT_OUTCOME_UNKNOWN]);
-  if (ids.size() <= kCountMax) message.set_outcomes(std::move(packed));
+  if (ids.size() <= kPackedOutcomesMax) message.set_outcomes(std::move(packed));
   return message;
 }
 

@@ -12,30 +12,30 @@
 namespace vectron::api {
 namespace {
 
-void CopyBound(double value, model::Range::Bound* out) { out->set_number(value); }
-void CopyBound(int64_t value, model::Range::Bound* out) { out->set_integer(value); }
-void CopyBound(uint64_t value, model::Range::Bound* out) { out->set_unsigned_integer(value); }
+void ConvertBound(double value, model::Range::Bound* out) { out->set_number(value); }
+void ConvertBound(int64_t value, model::Range::Bound* out) { out->set_integer(value); }
+void ConvertBound(uint64_t value, model::Range::Bound* out) { out->set_unsigned_integer(value); }
 
 template <typename Range>
-Status CopyRange(const Range& in, model::Range* out) {
-  if (in.has_gt()) CopyBound(in.gt(), out->mutable_gt());
-  if (in.has_gte()) CopyBound(in.gte(), out->mutable_gte());
-  if (in.has_lt()) CopyBound(in.lt(), out->mutable_lt());
-  if (in.has_lte()) CopyBound(in.lte(), out->mutable_lte());
+Status ConvertRange(const Range& in, model::Range* out) {
+  if (in.has_gt()) ConvertBound(in.gt(), out->mutable_gt());
+  if (in.has_gte()) ConvertBound(in.gte(), out->mutable_gte());
+  if (in.has_lt()) ConvertBound(in.lt(), out->mutable_lt());
+  if (in.has_lte()) ConvertBound(in.lte(), out->mutable_lte());
   return OkStatus();
 }
 
-Status CopyTimeRange(const v1::TimeRange& in, const std::string& path, model::Range* out) {
+Status ConvertTimeRange(const v1::TimeRange& in, const std::string& path, model::Range* out) {
   if (!in.gt().empty()) out->mutable_gt()->set_datetime(in.gt());
   if (!in.gte().empty()) out->mutable_gte()->set_datetime(in.gte());
   if (!in.lt().empty()) out->mutable_lt()->set_datetime(in.lt());
   if (!in.lte().empty()) out->mutable_lte()->set_datetime(in.lte());
-  // A range without bounds would be a numeric range.
+  // Reject a time range without bounds, which would be indistinguishable from a numeric range.
   if (out->ByteSizeLong() > 0) return OkStatus();
   return InvalidArgument(fmt::format("the time range of the condition on '{}' is empty", path));
 }
 
-Status CopyValues(const v1::ValueList& in, model::ValueList* out) {
+Status ConvertValues(const v1::ValueList& in, model::ValueList* out) {
   *out->mutable_strings() = in.strings();
   *out->mutable_integers() = in.integers();
   *out->mutable_unsigned_integers() = in.unsigned_integers();
@@ -43,7 +43,7 @@ Status CopyValues(const v1::ValueList& in, model::ValueList* out) {
   return OkStatus();
 }
 
-Status CopyTextMatch(const v1::TextMatch& in, model::TextMatch* out) {
+Status ConvertTextMatch(const v1::TextMatch& in, model::TextMatch* out) {
   using Match = model::TextMatch;
   // Indexed by v1::TextMatchKind.
   constexpr Match::Kind kKinds[] = {Match::ALL_WORDS, Match::ALL_WORDS, Match::ANY_WORD,
@@ -57,54 +57,54 @@ Status CopyTextMatch(const v1::TextMatch& in, model::TextMatch* out) {
   return OkStatus();
 }
 
-void CopyGeoPoint(const v1::GeoPoint& in, model::GeoPoint* out) {
+void ConvertGeoPoint(const v1::GeoPoint& in, model::GeoPoint* out) {
   out->set_lat(in.lat());
   out->set_lon(in.lon());
 }
 
-void CopyRing(const v1::GeoPolygon::Ring& in, model::GeoPolygon::Ring* out) {
-  for (const v1::GeoPoint& point : in.points()) CopyGeoPoint(point, out->add_points());
+void ConvertRing(const v1::GeoPolygon::Ring& in, model::GeoPolygon::Ring* out) {
+  for (const v1::GeoPoint& point : in.points()) ConvertGeoPoint(point, out->add_points());
 }
 
-Status CopyFieldCondition(const v1::FieldCondition& in, model::FieldCondition* out) {
+Status ConvertFieldCondition(const v1::FieldCondition& in, model::FieldCondition* out) {
   using Field = v1::FieldCondition;
   out->set_path(in.path());
   switch (in.predicate_case()) {
     case Field::kAnyOf:
-      return CopyValues(in.any_of(), out->add_predicates()->mutable_any_of());
+      return ConvertValues(in.any_of(), out->add_predicates()->mutable_any_of());
     case Field::kNoneOf:
-      return CopyValues(in.none_of(), out->add_predicates()->mutable_none_of());
+      return ConvertValues(in.none_of(), out->add_predicates()->mutable_none_of());
     case Field::kText:
-      return CopyTextMatch(in.text(), out->add_predicates()->mutable_text());
+      return ConvertTextMatch(in.text(), out->add_predicates()->mutable_text());
     case Field::kRange:
-      return CopyRange(in.range(), out->add_predicates()->mutable_range());
+      return ConvertRange(in.range(), out->add_predicates()->mutable_range());
     case Field::kIntegerRange:
-      return CopyRange(in.integer_range(), out->add_predicates()->mutable_range());
+      return ConvertRange(in.integer_range(), out->add_predicates()->mutable_range());
     case Field::kUnsignedRange:
-      return CopyRange(in.unsigned_range(), out->add_predicates()->mutable_range());
+      return ConvertRange(in.unsigned_range(), out->add_predicates()->mutable_range());
     case Field::kTimeRange:
-      return CopyTimeRange(in.time_range(), in.path(), out->add_predicates()->mutable_range());
+      return ConvertTimeRange(in.time_range(), in.path(), out->add_predicates()->mutable_range());
     case Field::kGeoBox: {
       model::GeoBox* const box = out->add_predicates()->mutable_geo_box();
-      CopyGeoPoint(in.geo_box().top_left(), box->mutable_top_left());
-      CopyGeoPoint(in.geo_box().bottom_right(), box->mutable_bottom_right());
+      ConvertGeoPoint(in.geo_box().top_left(), box->mutable_top_left());
+      ConvertGeoPoint(in.geo_box().bottom_right(), box->mutable_bottom_right());
       return OkStatus();
     }
     case Field::kGeoCircle: {
       model::GeoCircle* const circle = out->add_predicates()->mutable_geo_circle();
-      CopyGeoPoint(in.geo_circle().center(), circle->mutable_center());
+      ConvertGeoPoint(in.geo_circle().center(), circle->mutable_center());
       circle->set_radius_m(in.geo_circle().radius_m());
       return OkStatus();
     }
     case Field::kGeoPolygon: {
       model::GeoPolygon* const polygon = out->add_predicates()->mutable_geo_polygon();
-      CopyRing(in.geo_polygon().exterior(), polygon->mutable_exterior());
+      ConvertRing(in.geo_polygon().exterior(), polygon->mutable_exterior());
       for (const auto& ring : in.geo_polygon().interiors())
-        CopyRing(ring, polygon->add_interiors());
+        ConvertRing(ring, polygon->add_interiors());
       return OkStatus();
     }
     case Field::kValuesCount:
-      return CopyRange(in.values_count(), out->mutable_values_count());
+      return ConvertRange(in.values_count(), out->mutable_values_count());
     case Field::kIsEmpty:
       out->set_is_empty(in.is_empty());
       return OkStatus();
@@ -117,12 +117,12 @@ Status CopyFieldCondition(const v1::FieldCondition& in, model::FieldCondition* o
   return InvalidArgument(fmt::format("the condition on '{}' has no predicate", in.path()));
 }
 
-Status CopyFilter(const v1::Filter& in, model::Filter* out);
+Status ConvertFilter(const v1::Filter& in, model::Filter* out);
 
-Status CopyCondition(const v1::Condition& in, model::Condition* out) {
+Status ConvertCondition(const v1::Condition& in, model::Condition* out) {
   switch (in.condition_case()) {
     case v1::Condition::kField:
-      return CopyFieldCondition(in.field(), out->mutable_field());
+      return ConvertFieldCondition(in.field(), out->mutable_field());
     case v1::Condition::kHasId: {
       VECTRON_ASSIGN_OR_RETURN(const std::vector<PointId> ids, ToPointIds(in.has_id().ids()));
       model::IdList* const list = out->mutable_has_id();
@@ -136,9 +136,9 @@ Status CopyCondition(const v1::Condition& in, model::Condition* out) {
       return OkStatus();
     case v1::Condition::kNested:
       out->set_nested_path(in.nested().path());
-      return CopyFilter(in.nested().filter(), out->mutable_filter());
+      return ConvertFilter(in.nested().filter(), out->mutable_filter());
     case v1::Condition::kFilter:
-      return CopyFilter(in.filter(), out->mutable_filter());
+      return ConvertFilter(in.filter(), out->mutable_filter());
     case v1::Condition::kSlice:
       out->mutable_slice()->set_total(in.slice().total());
       out->mutable_slice()->set_index(in.slice().index());
@@ -152,7 +152,7 @@ Status CopyCondition(const v1::Condition& in, model::Condition* out) {
   return InvalidArgument("a condition of the filter is empty");
 }
 
-Status CopyFilter(const v1::Filter& in, model::Filter* out) {
+Status ConvertFilter(const v1::Filter& in, model::Filter* out) {
   if (!in.min_should().empty() && in.min_should_count() == 0) {
     return InvalidArgument("min_should needs a min_should_count of at least 1");
   }
@@ -163,7 +163,7 @@ Status CopyFilter(const v1::Filter& in, model::Filter* out) {
                                  std::pair(&in.min_should(), out->mutable_min_should())}) {
     for (const v1::Condition& child : *from) {
       VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(model::Filter)));
-      VECTRON_RETURN_IF_ERROR(CopyCondition(child, to->Add()));
+      VECTRON_RETURN_IF_ERROR(ConvertCondition(child, to->Add()));
     }
   }
   return OkStatus();
@@ -173,13 +173,13 @@ Status CopyFilter(const v1::Filter& in, model::Filter* out) {
 
 StatusOr<FilterRef> ToFilter(const v1::Filter& filter) {
   model::Filter message;
-  VECTRON_RETURN_IF_ERROR(CopyFilter(filter, &message));
+  VECTRON_RETURN_IF_ERROR(ConvertFilter(filter, &message));
   return gateway::DecodeFilter(FilterRef::Of(std::move(message)));
 }
 
 StatusOr<FilterRef> ToCondition(const v1::Condition& condition) {
   model::Filter message;
-  VECTRON_RETURN_IF_ERROR(CopyCondition(condition, message.add_must()));
+  VECTRON_RETURN_IF_ERROR(ConvertCondition(condition, message.add_must()));
   return gateway::DecodeFilter(FilterRef::Of(std::move(message)));
 }
 

@@ -6,8 +6,9 @@
 
 namespace vectron::api {
 
-// Convert and validate a client's filter or condition. Errors: those of CompileFilter and
-// gateway::ChargeDecoded.
+// Convert and validate a client's filter or condition. Besides INVALID_ARGUMENT for malformed
+// messages, they return the errors of CompileFilter and of gateway::ChargeDecoded (the request's
+// memory budget).
 StatusOr<FilterRef> ToFilter(const ::vectron::v1::Filter& filter);
 StatusOr<FilterRef> ToCondition(const ::vectron::v1::Condition& condition);
 

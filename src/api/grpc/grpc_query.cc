@@ -232,7 +232,7 @@ StatusOr<gateway::FormulaQuery> ToFormula(const v1::FormulaQuery& message) {
   return query;
 }
 
-Status ReadQuery(const v1::QueryTree& message, gateway::QueryTree* tree) {
+Status ConvertQueryVariant(const v1::QueryTree& message, gateway::QueryTree* tree) {
   switch (message.query_case()) {
     case v1::QueryTree::kNearest: {
       VECTRON_ASSIGN_OR_RETURN(tree->query, ToNearest(message.nearest()));
@@ -315,7 +315,7 @@ StatusOr<gateway::QueryTree> ToQueryTree(const v1::QueryTree& message) {
     VECTRON_ASSIGN_OR_RETURN(gateway::QueryTree converted, ToQueryTree(prefetch));
     tree.prefetches.push_back(std::move(converted));
   }
-  VECTRON_RETURN_IF_ERROR(ReadQuery(message, &tree));
+  VECTRON_RETURN_IF_ERROR(ConvertQueryVariant(message, &tree));
   tree.vector_name = message.vector_name();
   VECTRON_ASSIGN_OR_RETURN(tree.filter, ToFilter(message.filter()));
   if (message.limit() != 0) tree.limit = message.limit();

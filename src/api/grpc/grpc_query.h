@@ -21,6 +21,7 @@ StatusOr<AggregationQuery> ToFacetQuery(const ::vectron::v1::FacetRequest& reque
 void FillFacets(const gateway::AggregationReport& report, ::vectron::v1::FacetResponse* out);
 void FillSearchResponse(gateway::SearchReport report, ::vectron::v1::SearchResponse* out);
 void FillMatrix(gateway::Matrix matrix, ::vectron::v1::DistanceMatrixResponse* out);
+// `looked_up` has the points from the request's lookup collection whose ids are group values.
 void FillGroups(gateway::GroupsReport report, const gateway::RecordsReport& looked_up,
                 ::vectron::v1::QueryGroupsResponse* out);
 

@@ -11,7 +11,7 @@ namespace {
 
 namespace v1 = ::vectron::v1;
 
-v1::SearchResponse Decoded(const gateway::SearchReport& report) {
+v1::SearchResponse FillAndRoundTrip(const gateway::SearchReport& report) {
   v1::SearchResponse sent;
   FillSearchResponse(report, &sent);
   v1::SearchResponse message;
@@ -48,7 +48,7 @@ void ExpectSame(const ScoredRecord& hit, const v1::ScoredRecord& message) {
 }
 
 TEST(FillSearchResponseTest, EmptyReportHasToken) {
-  const v1::SearchResponse message = Decoded({});
+  const v1::SearchResponse message = FillAndRoundTrip({});
   EXPECT_TRUE(message.has_token());
   EXPECT_EQ(message.results_size(), 0);
 }
@@ -56,7 +56,7 @@ TEST(FillSearchResponseTest, EmptyReportHasToken) {
 TEST(FillSearchResponseTest, QueryWithoutHitsHasEmptyResult) {
   gateway::SearchReport report;
   report.results = {{}, {Hit(PointId(7), 1)}, {}};
-  const v1::SearchResponse message = Decoded(report);
+  const v1::SearchResponse message = FillAndRoundTrip(report);
   ASSERT_EQ(message.results_size(), 3);
   EXPECT_EQ(message.results(0).points_size(), 0);
   EXPECT_EQ(message.results(1).points_size(), 1);
@@ -65,7 +65,7 @@ TEST(FillSearchResponseTest, QueryWithoutHitsHasEmptyResult) {
 TEST(FillSearchResponseTest, EncodesIdZero) {
   gateway::SearchReport report;
   report.results = {{Hit(PointId(0), 0)}};
-  const v1::SearchResponse message = Decoded(report);
+  const v1::SearchResponse message = FillAndRoundTrip(report);
   ASSERT_EQ(message.results(0).points_size(), 1);
   EXPECT_EQ(message.results(0).points(0).id().id_case(), v1::PointId::kNumber);
 }
@@ -74,7 +74,7 @@ TEST(FillSearchResponseTest, EncodesMissingShardsAndToken) {
   gateway::SearchReport report;
   report.missing_shards = {ShardId(3), ShardId(0), ShardId(std::numeric_limits<uint64_t>::max())};
   report.token.seen = {{ShardId(1), LogIndex(0)}, {ShardId(300), LogIndex(1ull << 40)}};
-  const v1::SearchResponse message = Decoded(report);
+  const v1::SearchResponse message = FillAndRoundTrip(report);
   ASSERT_EQ(message.missing_shards_size(), 3);
   EXPECT_EQ(message.missing_shards(1), 0u);
   EXPECT_EQ(message.missing_shards(2), std::numeric_limits<uint64_t>::max());
@@ -109,7 +109,7 @@ TEST(FillSearchResponseTest, RandomRecordsRoundTrip) {
         hits.push_back(std::move(hit));
       }
     }
-    const v1::SearchResponse message = Decoded(report);
+    const v1::SearchResponse message = FillAndRoundTrip(report);
     ASSERT_EQ(message.results_size(), static_cast<int>(report.results.size()));
     for (size_t i = 0; i < report.results.size(); ++i) {
       const auto& points = message.results(static_cast<int>(i)).points();
