@@ -33,13 +33,12 @@ class FreeSlots {
   std::optional<Slot> Take();
   void Add(std::span<const Slot> slots);
 
-  // PlanEvacuation returns the slot ranges of the partly free groups whose vectors fit into the
-  // free slots of lower groups. Moving those vectors to slots from Take() lets the groups be
-  // released.
   struct Range {
     uint64_t begin = 0;
     uint64_t end = 0;  // exclusive
   };
+  // Returns the slot ranges of the partly free groups whose vectors fit into the free slots of
+  // lower groups. Moving those vectors to slots from Take() lets the groups be released.
   std::vector<Range> PlanEvacuation();
 
   // Bytes returned to the OS and not yet reused.

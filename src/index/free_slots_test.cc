@@ -12,14 +12,14 @@ namespace vectron::index {
 namespace {
 
 constexpr uint64_t kGroups = 4;
-constexpr uint64_t kBytes = 1000;  // Bytes per group.
+constexpr uint64_t kBytesPerGroup = 1000;  // Bytes per group.
 
 class FreeSlotsTest : public ::testing::Test {
  protected:
   FreeSlots free_{[this](uint64_t first, uint64_t count) {
     EXPECT_EQ(count, FreeSlots::kGroupSlots);
     released_.push_back(first / FreeSlots::kGroupSlots);
-    return kBytes;
+    return kBytesPerGroup;
   }};
   std::vector<uint64_t> released_;
 };
@@ -46,9 +46,9 @@ TEST_F(FreeSlotsTest, FewAllocationsUseOneGroup) {
     first += count;
   }
   EXPECT_EQ(released_.size(), kGroups);
-  EXPECT_EQ(free_.released_bytes(), kGroups * kBytes);
+  EXPECT_EQ(free_.released_bytes(), kGroups * kBytesPerGroup);
   for (int i = 0; i < 1000; ++i) ASSERT_TRUE(free_.Take().has_value());
-  EXPECT_EQ(free_.released_bytes(), (kGroups - 1) * kBytes);
+  EXPECT_EQ(free_.released_bytes(), (kGroups - 1) * kBytesPerGroup);
   for (size_t i = 1000; i < slots.size(); ++i) ASSERT_TRUE(free_.Take().has_value());
   EXPECT_EQ(free_.released_bytes(), 0u);
   EXPECT_EQ(free_.Take(), std::nullopt);
@@ -61,7 +61,7 @@ TEST_F(FreeSlotsTest, PrefersPartlyUsedGroup) {
   const Slot later = 3 * FreeSlots::kGroupSlots + 7;
   free_.Add({&later, 1});
   EXPECT_EQ(free_.Take(), later);
-  EXPECT_EQ(free_.released_bytes(), kBytes);
+  EXPECT_EQ(free_.released_bytes(), kBytesPerGroup);
   EXPECT_LT(free_.Take().value(), FreeSlots::kGroupSlots);
   EXPECT_EQ(free_.released_bytes(), 0u);
 }

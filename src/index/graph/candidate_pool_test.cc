@@ -115,23 +115,23 @@ TEST(CandidatePool, ExpandsEachCandidateOnceInPeekOrder) {
   uint32_t inserted = 0;
   for (;;) {
     for (int i = 0; i < 4 && inserted < 300; ++i) pool.Insert(RandomDistance(random), inserted++);
-    std::vector<uint32_t> waiting;
+    std::vector<uint32_t> unexpanded;
     for (size_t i = 0; i < pool.size(); ++i) {
-      if (!expanded.contains(pool[i].slot)) waiting.push_back(pool[i].slot);
+      if (!expanded.contains(pool[i].slot)) unexpanded.push_back(pool[i].slot);
     }
     for (const size_t count : {size_t{0}, size_t{1}, size_t{3}, size_t{1000}}) {
       std::vector<uint32_t> peeked;
       pool.PeekNext(count, [&](uint32_t slot) { peeked.push_back(slot); });
-      std::vector<uint32_t> first(waiting.begin(),
-                                  waiting.begin() + std::min(count, waiting.size()));
+      std::vector<uint32_t> first(unexpanded.begin(),
+                                  unexpanded.begin() + std::min(count, unexpanded.size()));
       EXPECT_EQ(peeked, first);
     }
     uint32_t slot = 0;
     const bool has_next = pool.ExpandNext(&slot);
-    ASSERT_EQ(has_next, !waiting.empty());
+    ASSERT_EQ(has_next, !unexpanded.empty());
     if (!has_next && inserted == 300) break;
     if (!has_next) continue;
-    EXPECT_EQ(slot, waiting.front());
+    EXPECT_EQ(slot, unexpanded.front());
     EXPECT_TRUE(expanded.insert(slot).second);
   }
   EXPECT_GE(expanded.size(), 50u);

@@ -9,7 +9,7 @@ namespace {
 // A pass starts when 1/kDeadDivisor of the nodes are deleted.
 constexpr uint64_t kDeadDivisor = 10;
 // A pass also starts when its cost (about 100 ns per list) roughly equals the time lost by
-// obstructed searches (about 300 us each).
+// obstructed searches, whose results were mostly deleted nodes (about 300 us each).
 constexpr uint64_t kListsPerObstructedSearch = 4096;
 // Maximum number of slots examined and repaired per step of a sweep.
 constexpr uint64_t kSlotsPerStep = 8192;
@@ -31,7 +31,7 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
   bool made_progress = true;
   switch (phase_) {
     case Phase::kIdle:
-      made_progress = Begin();
+      made_progress = MaybeStartPass();
       break;
     case Phase::kWaitForBuilders:
       made_progress = context_.epochs.Passed(epoch_);
@@ -69,15 +69,15 @@ bool Consolidator::Step(std::vector<Slot>* freed) {
 
 bool Consolidator::RequestPurge(uint64_t sequence) {
   MutexLock lock(mutex_);
-  if (oldest_removing_ < sequence || !unlinked_.empty()) return false;
-  const auto is_older = [sequence](const Dead& dead) { return dead.sequence < sequence; };
+  if (oldest_removing_sequence_ < sequence || !unlinked_.empty()) return false;
+  const auto is_older = [sequence](const Tombstone& dead) { return dead.sequence < sequence; };
   if (std::any_of(deferred_.begin(), deferred_.end(), is_older)) return false;
   MutexLock dead_lock(dead_mutex_);
   is_purge_requested_ = std::any_of(dead_.begin(), dead_.end(), is_older);
   return !is_purge_requested_;
 }
 
-bool Consolidator::Begin() {
+bool Consolidator::MaybeStartPass() {
   const uint64_t indexed_vector_count =
       context_.indexed_vector_count.load(std::memory_order_relaxed);
   const uint64_t dead =
@@ -88,7 +88,7 @@ bool Consolidator::Begin() {
   const bool is_urgent = std::exchange(is_purge_requested_, false) || is_obstructed;
   if (dead == 0 || (!is_urgent && dead * kDeadDivisor < indexed_vector_count)) return false;
   context_.obstructed_count.store(0, std::memory_order_relaxed);
-  TakeDead();
+  SelectSlotsToRemove();
   if (removing_slots_.empty()) return false;
   for (const Slot slot : removing_slots_) context_.removing.Set(slot);
   MoveEntryPoint();
@@ -98,8 +98,8 @@ bool Consolidator::Begin() {
   return true;
 }
 
-std::vector<Consolidator::Dead> Consolidator::DrainDead(InSnapshots* in_snapshots) {
-  std::vector<Dead> dead;
+std::vector<Consolidator::Tombstone> Consolidator::DrainDead(InSnapshots* in_snapshots) {
+  std::vector<Tombstone> dead;
   MutexLock lock(dead_mutex_);
   dead.swap(dead_);
   // Query the snapshots under the lock. A snapshot is registered before any later deletion reaches
@@ -110,21 +110,21 @@ std::vector<Consolidator::Dead> Consolidator::DrainDead(InSnapshots* in_snapshot
   return dead;
 }
 
-void Consolidator::PutBack(const std::vector<Dead>& remaining) {
+void Consolidator::PutBack(const std::vector<Tombstone>& remaining) {
   unlinked_scan_threshold_ = kUnlinkedMin + 2 * remaining.size();
   MutexLock lock(dead_mutex_);
   dead_.insert(dead_.end(), remaining.begin(), remaining.end());
 }
 
-void Consolidator::TakeDead() {
+void Consolidator::SelectSlotsToRemove() {
   InSnapshots in_snapshots;
-  std::vector<Dead> remaining;
-  for (const Dead& dead : DrainDead(&in_snapshots)) {
+  std::vector<Tombstone> remaining;
+  for (const Tombstone& dead : DrainDead(&in_snapshots)) {
     if (in_snapshots(dead.slot, dead.sequence)) {
       deferred_.push_back(dead);
     } else if (context_.graph.State(dead.slot) & Graph::kDequeued) {
       removing_slots_.push_back(dead.slot);
-      oldest_removing_ = std::min(oldest_removing_, dead.sequence);
+      oldest_removing_sequence_ = std::min(oldest_removing_sequence_, dead.sequence);
     } else {
       remaining.push_back(dead);
     }
@@ -146,8 +146,8 @@ bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
     if (dead_.size() < unlinked_scan_threshold_) return false;
   }
   InSnapshots in_snapshots;
-  std::vector<Dead> remaining;
-  for (const Dead& dead : DrainDead(&in_snapshots)) {
+  std::vector<Tombstone> remaining;
+  for (const Tombstone& dead : DrainDead(&in_snapshots)) {
     const uint8_t state = context_.graph.State(dead.slot);
     if ((state & Graph::kLinked) || !(state & Graph::kDequeued)) {
       remaining.push_back(dead);
@@ -163,7 +163,7 @@ bool Consolidator::FreeUnlinked(std::vector<Slot>* freed) {
   return true;
 }
 
-// Other snapshots may still pin some of the slots, which is checked again later.
+// Other snapshots may still pin some of the requeued slots. Those slots are deferred again later.
 void Consolidator::RequeueDeferred() {
   if (deferred_.empty() || context_.oldest_snapshot() == deferred_snapshot_) return;
   MutexLock lock(dead_mutex_);
@@ -216,7 +216,7 @@ void Consolidator::Free(std::vector<Slot>* freed) {
   context_.obstructed_count.store(0, std::memory_order_relaxed);
   freed->insert(freed->end(), removing_slots_.begin(), removing_slots_.end());
   removing_slots_.clear();
-  oldest_removing_ = kNoSnapshot;
+  oldest_removing_sequence_ = kNoSnapshot;
 }
 
 void Consolidator::Sweep() {

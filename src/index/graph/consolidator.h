@@ -68,21 +68,22 @@ class Consolidator {
   bool RequestPurge(uint64_t sequence);
 
  private:
+  // Minimum number of tombstones before FreeUnlinked scans them.
   static constexpr uint64_t kUnlinkedMin = 4096;
 
   enum class Phase { kIdle, kWaitForBuilders, kReparent, kRepair, kWaitForReaders };
-  struct Dead {
+  struct Tombstone {
     Slot slot;
     uint64_t sequence;
   };
 
-  bool Begin() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  bool MaybeStartPass() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Takes all entries from dead_ and sets `in_snapshots`. The caller passes the entries that it
   // does not consume to PutBack.
-  std::vector<Dead> DrainDead(InSnapshots* in_snapshots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
-  void PutBack(const std::vector<Dead>& remaining) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  std::vector<Tombstone> DrainDead(InSnapshots* in_snapshots) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void PutBack(const std::vector<Tombstone>& remaining) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Moves the slots that can be freed from dead_ to removing_slots_.
-  void TakeDead() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
+  void SelectSlotsToRemove() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Frees deleted slots that were never linked. Returns true if it did any work.
   bool FreeUnlinked(std::vector<Slot>* freed) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
   // Moves the slots in deferred_ back to dead_ once the oldest snapshot has been released.
@@ -96,16 +97,17 @@ class Consolidator {
   Context context_;
 
   Mutex dead_mutex_;
-  std::vector<Dead> dead_ ABSL_GUARDED_BY(dead_mutex_);
+  std::vector<Tombstone> dead_ ABSL_GUARDED_BY(dead_mutex_);
 
   Mutex mutex_;
   Phase phase_ ABSL_GUARDED_BY(mutex_) = Phase::kIdle;
   std::vector<Slot> removing_slots_ ABSL_GUARDED_BY(mutex_);
   // Lowest sequence number in removing_slots_.
-  uint64_t oldest_removing_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;
+  uint64_t oldest_removing_sequence_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;
   bool is_purge_requested_ ABSL_GUARDED_BY(mutex_) = false;
-  // Slots pinned by snapshots, the oldest of which is deferred_snapshot_.
-  std::vector<Dead> deferred_ ABSL_GUARDED_BY(mutex_);
+  // Deleted slots that are pinned by snapshots, and the sequence number of the oldest such
+  // snapshot.
+  std::vector<Tombstone> deferred_ ABSL_GUARDED_BY(mutex_);
   uint64_t deferred_snapshot_ ABSL_GUARDED_BY(mutex_) = kNoSnapshot;
   uint64_t epoch_ ABSL_GUARDED_BY(mutex_) = 0;      // The epoch being waited for.
   uint64_t next_slot_ ABSL_GUARDED_BY(mutex_) = 0;  // Position of the sweep.
@@ -113,6 +115,7 @@ class Consolidator {
   std::unique_ptr<LinkScratch> scratch_ ABSL_GUARDED_BY(mutex_);  // Allocated only during a pass.
   // FreeUnlinked scans dead_ when it reaches this size.
   uint64_t unlinked_scan_threshold_ ABSL_GUARDED_BY(mutex_) = kUnlinkedMin;
+  // Deleted slots that were never linked. They are freed once unlinked_epoch_ has passed.
   std::vector<Slot> unlinked_ ABSL_GUARDED_BY(mutex_);
   uint64_t unlinked_epoch_ ABSL_GUARDED_BY(mutex_) = 0;
 };

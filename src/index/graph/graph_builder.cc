@@ -113,9 +113,9 @@ bool GraphBuilder::TryLink(const Scorer& scorer, Slot slot, int level, Graph::En
   // Set all outgoing links before adding any incoming link, and add those from layer 0 upward. A
   // search that reaches the node on any layer can then continue from it.
   const int top = std::min(level, entry.level);
-  for (int l = 0; l <= top; ++l) SetOwnLinks(slot, l, scratch);
+  for (int l = 0; l <= top; ++l) SetOutgoingLinks(slot, l, scratch);
   for (const Slot neighbor : scratch->lists[0]) PrefetchLinks(graph_, neighbor);
-  if (is_orphan && !FindParent(scorer, slot, scratch)) return false;
+  if (is_orphan && !AttachToParent(scorer, slot, scratch)) return false;
   for (int l = 0; l <= top; ++l) {
     for (const Slot neighbor : scratch->lists[static_cast<size_t>(l)]) {
       AddLink(scorer, neighbor, l, slot, scratch);
@@ -175,8 +175,8 @@ bool GraphBuilder::FindNeighbors(const GraphSearcher& graph_searcher, const Scor
       const bool is_last = !scratch->graph_search.pool.full() ||
                            ef >= ef_construction_ * kEfGrowthMax ||
                            (live_count >= graph_.m() && !is_isolated);
-      // Keep the neighbors found with the smaller ef too. Narrow searches will end at them and need
-      // a link onward.
+      // Keep the neighbors found with the smaller ef too. Later searches with a small ef will end
+      // at those nodes and need a link from there to the new node.
       if (is_isolated || is_last) AddMissing(scratch->selected, &list);
       if (is_last) break;
     }
@@ -187,7 +187,7 @@ bool GraphBuilder::FindNeighbors(const GraphSearcher& graph_searcher, const Scor
 
 // Sets the node's list to the selected neighbors, preceded by any tree edges that a relinked node
 // must keep.
-void GraphBuilder::SetOwnLinks(Slot slot, int level, LinkScratch* scratch) {
+void GraphBuilder::SetOutgoingLinks(Slot slot, int level, LinkScratch* scratch) {
   std::vector<Slot>& list = scratch->neighbors;
   Graph::NodeLock lock(graph_, slot);
   graph_.CopyLinks(slot, level, &list);
@@ -227,8 +227,9 @@ void GraphBuilder::AddLinkLocked(const Scorer& scorer, Slot from, int level, Slo
 }
 
 // Attaches `slot` to the nearest neighbor that can take another child, or otherwise to a descendant
-// of a neighbor; a leaf always can. Returns false if all neighbors are now being removed.
-bool GraphBuilder::FindParent(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
+// of a neighbor (a leaf can always take a child). Returns false if all neighbors are now being
+// removed.
+bool GraphBuilder::AttachToParent(const Scorer& scorer, Slot slot, LinkScratch* scratch) {
   std::vector<Slot>& parent_candidates = scratch->parent_candidates;
   parent_candidates = scratch->lists[0];
   for (size_t i = 0; i < parent_candidates.size(); ++i) {
@@ -278,7 +279,7 @@ void GraphBuilder::ReplaceParent(const Scorer& scorer, Slot slot, LinkScratch* s
     return;
   }
   scratch->lists[0] = {ancestor};
-  FindParent(scorer, slot, scratch);
+  AttachToParent(scorer, slot, scratch);
 }
 
 // Returns true if `from` is an ancestor of `slot`, or if the path is too long to rule that out.

@@ -54,7 +54,7 @@ class GraphBuilder {
   // Returns false if the scorer's codes are too noisy to rank the candidates.
   bool FindNeighbors(const GraphSearcher& graph_searcher, const Scorer& scorer, Slot slot,
                      int level, Graph::EntryPoint entry, LinkScratch* scratch);
-  void SetOwnLinks(Slot slot, int level, LinkScratch* scratch);
+  void SetOutgoingLinks(Slot slot, int level, LinkScratch* scratch);
   void AddLink(const Scorer& scorer, Slot from, int level, Slot to, LinkScratch* scratch);
   // Like AddLink, but the caller holds the lock of `from`.
   void AddLinkLocked(const Scorer& scorer, Slot from, int level, Slot to, LinkScratch* scratch);
@@ -68,7 +68,7 @@ class GraphBuilder {
   void ReplaceNextDuplicate(const Scorer& scorer, Slot slot, Slot next, LinkScratch* scratch);
   bool UnlinkRemovedDuplicates(const Scorer& scorer, Slot slot, LinkScratch* scratch);
 
-  bool FindParent(const Scorer& scorer, Slot slot, LinkScratch* scratch);
+  bool AttachToParent(const Scorer& scorer, Slot slot, LinkScratch* scratch);
   bool TrySetParent(const Scorer& scorer, Slot parent, Slot slot, LinkScratch* scratch);
   void ReplaceParent(const Scorer& scorer, Slot slot, LinkScratch* scratch);
   bool IsDescendant(Slot slot, Slot from) const;

@@ -14,8 +14,8 @@ namespace {
 constexpr size_t kPrefetchRowBytesMax = 256;
 
 // A greedy descent can get stuck in an isolated cluster and miss the target in the next one, so
-// wide searches descend with an ef above 1. Narrow searches do not, because it would dominate their
-// cost.
+// searches with a large ef descend with an ef above 1. Searches with a small ef descend greedily,
+// because a wider descent would dominate their cost.
 constexpr size_t kDescentEfMax = 8;
 constexpr size_t kDescentEfDivisor = 8;
 
@@ -92,12 +92,12 @@ void GraphSearcher::StartFromResults(GraphSearchScratch* scratch) {
 bool GraphSearcher::SearchLayer(const PreparedQuery& query, int level, const Beam& beam,
                                 GraphSearchScratch* scratch) const {
   return scorer_.WithRows([&](const auto& rows) {
-    VisitedSet* const all = &scratch->visited;
-    if (level > 0) return Run<false>(query, level, beam, rows, all, scratch);
+    VisitedSet* const exact_visited = &scratch->visited;
+    if (level > 0) return BestFirstSearch<false>(query, level, beam, rows, exact_visited, scratch);
     if (LossyVisitedSet::BytesOf(beam.width) >= slot_limit_ / 8) {
-      return Run<true>(query, level, beam, rows, all, scratch);
+      return BestFirstSearch<true>(query, level, beam, rows, exact_visited, scratch);
     }
-    return Run<true>(query, level, beam, rows, &scratch->lossy_visited, scratch);
+    return BestFirstSearch<true>(query, level, beam, rows, &scratch->lossy_visited, scratch);
   });
 }
 
@@ -106,12 +106,12 @@ size_t GraphSearcher::Gather(Slot node, int level, const Rows& rows, Visited* vi
                              GraphSearchScratch* scratch) const {
   size_t count = 0;
   graph_.ForEachMarkedLink(node, level, [&](Slot neighbor) {
-    const bool in_view = neighbor < slot_limit_;
+    const bool is_below_limit = neighbor < slot_limit_;
     if constexpr (std::is_same_v<Visited, LossyVisitedSet>) {
       // Branch-free, because whether a neighbor is new is unpredictable.
       scratch->slots[count] = neighbor;
-      count += static_cast<size_t>(in_view & visited->Insert(neighbor));
-    } else if (in_view && visited->Insert(neighbor)) {
+      count += static_cast<size_t>(is_below_limit & visited->Insert(neighbor));
+    } else if (is_below_limit && visited->Insert(neighbor)) {
       scratch->slots[count++] = neighbor;
     }
   });
@@ -135,10 +135,11 @@ void GraphSearcher::PrefetchNextRows(const CandidatePool& pool, const Rows& rows
   });
 }
 
-template <bool kBase, typename Visited, typename Rows>
-bool GraphSearcher::Run(const PreparedQuery& query, int level, const Beam& beam, const Rows& rows,
-                        Visited* visited, GraphSearchScratch* scratch) const {
-  constexpr uint32_t kNodesPerCharge = 64;
+template <bool kIsBaseLayer, typename Visited, typename Rows>
+bool GraphSearcher::BestFirstSearch(const PreparedQuery& query, int level, const Beam& beam,
+                                    const Rows& rows, Visited* visited,
+                                    GraphSearchScratch* scratch) const {
+  constexpr uint32_t kNodesPerBudgetCheck = 64;
   // LossyVisitedSet is used only when the index is much larger than the CPU caches.
   constexpr bool kIsLarge = std::is_same_v<Visited, LossyVisitedSet>;
   const bool prefetch_next_rows = kIsLarge && scorer_.row_bytes() <= kPrefetchRowBytesMax;
@@ -150,7 +151,7 @@ bool GraphSearcher::Run(const PreparedQuery& query, int level, const Beam& beam,
   }
 
   uint64_t compared_count = 0;
-  bool entry_points_pending = kBase;
+  bool entry_points_pending = kIsBaseLayer;
   for (uint32_t expanded = 1;; ++expanded) {
     const float bound = beam.Prune(&pool);
     Slot node = kNoSlot;
@@ -162,9 +163,9 @@ bool GraphSearcher::Run(const PreparedQuery& query, int level, const Beam& beam,
       });
       continue;
     }
-    if (expanded % kNodesPerCharge == 0 && !ChargeWork(kNodesPerCharge * work::kRecord))
+    if (expanded % kNodesPerBudgetCheck == 0 && !ChargeWork(kNodesPerBudgetCheck * work::kRecord))
       return false;
-    const size_t count = Gather(node, kBase ? 0 : level, rows, visited, scratch);
+    const size_t count = Gather(node, kIsBaseLayer ? 0 : level, rows, visited, scratch);
     compared_count += count;
     if (prefetch_next_rows) PrefetchNextRows(pool, rows);
     scorer_.Distances(query, scratch->rows.data(), count, scratch->distances.data());
@@ -176,7 +177,7 @@ bool GraphSearcher::Run(const PreparedQuery& query, int level, const Beam& beam,
       const bool inserted = kIsLarge ? pool.InsertUnique(candidate.distance, candidate.slot)
                                      : pool.Insert(candidate.distance, candidate.slot);
       // The node may be expanded next, and loading its list is the slowest step here.
-      if (kBase && inserted) PrefetchLinks(graph_, candidate.slot);
+      if (kIsBaseLayer && inserted) PrefetchLinks(graph_, candidate.slot);
     }
   }
   pool.Shrink(beam.width);

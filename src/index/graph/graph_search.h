@@ -96,7 +96,7 @@ class GraphSearcher {
   void AddMaxNormStarts(const PreparedQuery& query, size_t count_max,
                         std::vector<Candidate>* starts) const;
   // Calls visit(candidate) for up to `count_max` extra entry points, but only if the distance from
-  // the query to `nearest` exceeds the length of the last one's edge in the spanning tree.
+  // the query to `nearest` exceeds the shortest parent edge among those entry points.
   template <typename Visit>
   void VisitEntryPoints(const PreparedQuery& query, Candidate nearest, size_t count_max,
                         Visit&& visit) const;
@@ -107,9 +107,9 @@ class GraphSearcher {
                 GraphSearchScratch* scratch) const;
   template <typename Rows>
   void PrefetchNextRows(const CandidatePool& pool, const Rows& rows) const;
-  template <bool kBase, typename Visited, typename Rows>
-  bool Run(const PreparedQuery& query, int level, const Beam& beam, const Rows& rows,
-           Visited* visited, GraphSearchScratch* scratch) const;
+  template <bool kIsBaseLayer, typename Visited, typename Rows>
+  bool BestFirstSearch(const PreparedQuery& query, int level, const Beam& beam, const Rows& rows,
+                       Visited* visited, GraphSearchScratch* scratch) const;
 
   const Graph& graph_;
   const Scorer& scorer_;
