@@ -28,13 +28,14 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   // Use AccessControl::Authenticate.
   Session(AccessControl* control, Principal principal, const RequestHead& head);
 
-  // Completes the authentication of a JWT with `value_exists`, which needs a read. Until that has
-  // succeeded, everything is denied. For other credentials, calls `done` at once.
+  // Completes the authentication of a JWT with a `value_exists` claim by looking up a matching
+  // point. Until the lookup succeeds, all calls are denied. For other credentials, calls `done` at
+  // once.
   void FinishAuthentication(Deadline deadline, absl::AnyInvocable<void(Status)> done);
   bool is_authenticated() const { return is_authenticated_.load(); }
 
-  // For operations that concern the whole cluster and bypass the gateway. A tenant has no such
-  // access. Audits a denial.
+  // Authorizes a cluster-wide operation that bypasses the gateway. Always fails for a tenant
+  // credential. A denial is recorded in the audit log.
   Status RequireGlobal(Access access);
   // Audits an administrative change that bypassed the gateway.
   void RecordChange(std::string_view subject, const Status& outcome);
@@ -99,16 +100,18 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   // Counts this request once toward the collection's read or write rate limit.
   Status CheckRateLimit(Access access, const cluster::CollectionInfo& info);
 
-  // Prepares a call on points, which the gateway then authorizes through a Guard.
+  // Sets the Guard through which the gateway authorizes the call, and wraps `done` to audit a
+  // denial. For a tenant, also routes the stages of a query through this session.
   template <typename T>
   void AttachGuard(Access access, const std::string& collection, gateway::RequestOptions* options,
                    Callback<T>* done);
-  // Return callbacks that audit a denial and, for WithChangeAudit, also any other outcome.
+  // Both wrap `done`. WithDenialAudit audits only denials, and WithChangeAudit every outcome.
   template <typename T>
   Callback<T> WithDenialAudit(std::string subject, Callback<T> done);
   template <typename T>
   Callback<T> WithChangeAudit(std::string subject, Callback<T> done);
-  // Returns whether `status` is a denial. Audits only the first, since each stage reports it again.
+  // Returns whether `status` is a denial. Only the session's first denial is audited, because every
+  // enclosing stage of the request reports the same error again.
   bool RecordDenial(std::string_view subject, const Status& status);
 
   void WriteAsTenant(std::string collection, WriteOp op, gateway::RequestOptions options,
@@ -128,7 +131,7 @@ class Session final : public gateway::Gateway, public std::enable_shared_from_th
   gateway::Gateway& gateway_;
   const Principal principal_;
   std::optional<const TenantScope> tenant_;
-  std::string operation_;  // This and peer_ are set only if there is an audit log.
+  std::string operation_;  // operation_ and peer_ are set only if there is an audit log.
   std::string peer_;
   Guard read_guard_{this, Access::kRead};
   Guard write_guard_{this, Access::kWrite};

@@ -84,13 +84,14 @@ Status TenantScope::RestrictOp(UpdateVectors* op) const {
 }
 
 Status TenantScope::RestrictOp(SetPayload* op) const {
-  return op->at.steps.empty() ? CheckPayload(op->payload) : CheckKey(op->at.steps.front().key);
+  return op->at.steps.empty() ? CheckPayload(op->payload)
+                              : CheckNotTenantField(op->at.steps.front().key);
 }
 
 Status TenantScope::RestrictOp(DeletePayloadKeys* op) const {
-  for (const std::string& key : op->keys) VECTRON_RETURN_IF_ERROR(CheckKey(key));
+  for (const std::string& key : op->keys) VECTRON_RETURN_IF_ERROR(CheckNotTenantField(key));
   for (const PayloadPath& path : op->paths) {
-    if (!path.steps.empty()) VECTRON_RETURN_IF_ERROR(CheckKey(path.steps.front().key));
+    if (!path.steps.empty()) VECTRON_RETURN_IF_ERROR(CheckNotTenantField(path.steps.front().key));
   }
   return OkStatus();
 }
@@ -100,17 +101,20 @@ Status TenantScope::RestrictOp(ChangeIdSet*) const { return IdSetAccessDenied();
 Status TenantScope::CheckPayload(std::string_view payload) const {
   if (payload.empty()) return OkStatus();
   // The gateway applies the configured limits later.
-  constexpr JsonLimits kAnyValid{.bytes_max = std::numeric_limits<size_t>::max(),
-                                 .depth_max = 1'000};
-  VECTRON_RETURN_IF_ERROR(Annotate(ValidateJsonObject(payload, kAnyValid), "payload"));
-  VECTRON_ASSIGN_OR_RETURN(const std::string kept, KeepJsonKeys(payload, {tenant_.field}));
-  if (kept == "{}") return OkStatus();
+  constexpr JsonLimits kPermissiveLimits{.bytes_max = std::numeric_limits<size_t>::max(),
+                                         .depth_max = 1'000};
+  VECTRON_RETURN_IF_ERROR(Annotate(ValidateJsonObject(payload, kPermissiveLimits), "payload"));
+  VECTRON_ASSIGN_OR_RETURN(const std::string tenant_members,
+                           KeepJsonKeys(payload, {tenant_.field}));
+  if (tenant_members == "{}") return OkStatus();
   // Bounds the parser's memory. Even a fully escaped field and value are far shorter.
   constexpr size_t kMemberBytesMax = 16 << 10;
   simdjson::dom::parser parser(kMemberBytesMax);
   simdjson::dom::object members;
-  if (parser.parse(kept).get(members) != simdjson::SUCCESS) return TenantFieldChangeDenied();
-  // The key may occur more than once. An array would also give the point to other tenants.
+  if (parser.parse(tenant_members).get(members) != simdjson::SUCCESS)
+    return TenantFieldChangeDenied();
+  // The key may occur more than once. An array value is rejected, because it could match other
+  // tenants' filters too.
   for (const simdjson::dom::key_value_pair member : members) {
     if (!IsTenantValue(member.value, tenant_)) return TenantFieldChangeDenied();
   }
@@ -128,7 +132,7 @@ Status TenantScope::SetTenantField(std::string* payload) const {
   return OkStatus();
 }
 
-Status TenantScope::CheckKey(const std::string& key) const {
+Status TenantScope::CheckNotTenantField(const std::string& key) const {
   return key == tenant_.field ? TenantFieldChangeDenied() : OkStatus();
 }
 

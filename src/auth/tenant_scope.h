@@ -17,17 +17,20 @@ class TenantScope {
   explicit TenantScope(TenantBinding tenant);
 
   // Returns `filter` restricted to the tenant's points. The tenant's condition comes first, so that
-  // `filter` never runs on other payloads: whether it exceeds the work budget would reveal them.
+  // `filter` never runs on other tenants' payloads. Otherwise, whether the request exceeds its work
+  // budget would leak their contents.
   FilterRef Restrict(FilterRef filter) const { return AllOf(filter_, std::move(filter)); }
 
-  // A read by id takes no filter. It selects WithTenantField(select), which adds the tenant field,
-  // and then calls DropOtherTenants with the original `select`.
+  // A read by id takes no filter, so its result is filtered afterwards: read with
+  // WithTenantField(select), which adds the tenant field, and then call DropOtherTenants with the
+  // original `select`.
   Select WithTenantField(Select select) const;
   Status DropOtherTenants(const Select& select, std::vector<Record>* records) const;
 
-  // Ensures that every point written by `op` belongs to the tenant afterwards, and adds a condition
-  // if the operation takes one. The caller must restrict the ids of the other operations. Returns
-  // PERMISSION_DENIED if `op` would change the tenant field or an id set. Idempotent.
+  // Ensures that every point written by `op` belongs to the tenant afterwards, and adds the tenant
+  // filter to the condition of an upsert or vector update. For other operations, the caller must
+  // restrict the ids to the tenant's points. Returns PERMISSION_DENIED if `op` would change the
+  // tenant field or an id set. Idempotent.
   Status RestrictWrite(WriteOp* op) const;
 
  private:
@@ -35,7 +38,7 @@ class TenantScope {
   Status CheckPayload(std::string_view payload) const;
   // Like CheckPayload, but also sets the field.
   Status SetTenantField(std::string* payload) const;
-  Status CheckKey(const std::string& key) const;
+  Status CheckNotTenantField(const std::string& key) const;
   Status TenantFieldChangeDenied() const;
 
   // One overload for each kind of write, so that a new kind does not compile without a rule.

@@ -43,7 +43,7 @@ class TarWriter {
     // Unlike pax, the GNU format needs no extra headers for files over 8 GiB.
     archive_write_set_format_gnutar(tar_.get());
     archive_write_set_bytes_per_block(tar_.get(), 0);
-    return Check(archive_write_open(tar_.get(), this, nullptr, OnWrite, nullptr));
+    return ToStatus(archive_write_open(tar_.get(), this, nullptr, OnWrite, nullptr));
   }
 
   Status Add(const std::string& name, uint64_t size_bytes, ByteSource* source) {
@@ -52,17 +52,17 @@ class TarWriter {
     archive_entry_set_pathname(entry.get(), name.c_str());
     archive_entry_set_mode(entry.get(), AE_IFREG | 0600);
     archive_entry_set_size(entry.get(), static_cast<la_int64_t>(size_bytes));
-    VECTRON_RETURN_IF_ERROR(Check(archive_write_header(tar_.get(), entry.get())));
+    VECTRON_RETURN_IF_ERROR(ToStatus(archive_write_header(tar_.get(), entry.get())));
     for (uint64_t left = size_bytes; left > 0;) {
       VECTRON_ASSIGN_OR_RETURN(const size_t bytes, source->Read(buffer_));
       if (bytes == 0 || bytes > left) return Corruption(name + " has the wrong size");
-      VECTRON_RETURN_IF_ERROR(Check(archive_write_data(tar_.get(), buffer_.data(), bytes)));
+      VECTRON_RETURN_IF_ERROR(ToStatus(archive_write_data(tar_.get(), buffer_.data(), bytes)));
       left -= bytes;
     }
     return OkStatus();
   }
 
-  Status Finish() { return Check(archive_write_close(tar_.get())); }
+  Status Finish() { return ToStatus(archive_write_close(tar_.get())); }
 
  private:
   static la_ssize_t OnWrite(archive*, void* argument, const void* data, size_t bytes) {
@@ -71,15 +71,16 @@ class TarWriter {
     return self->status_.ok() ? static_cast<la_ssize_t>(bytes) : -1;
   }
 
-  Status Check(la_ssize_t result) const {
+  Status ToStatus(la_ssize_t result) const {
     if (result >= 0 || !status_.ok()) return status_;
     return Internal(fmt::format("cannot write the archive: {}", TarErrorText(tar_.get())));
   }
 
   const ArchiveSink& sink_;
-  Status status_;  // Of the sink.
+  Status status_;  // The sink's first error.
   std::vector<char> buffer_ = std::vector<char>(kTarBufferBytes);
-  const TarHandle tar_{archive_write_new(), archive_write_free};  // Last: freeing it calls OnWrite.
+  // Declared last because freeing it calls OnWrite, which uses the other members.
+  const TarHandle tar_{archive_write_new(), archive_write_free};
 };
 
 // Iterates over the entries of a tar file. As a ByteSource, it yields the current entry.
@@ -116,7 +117,8 @@ class TarReader final : public ByteSource {
   StatusOr<size_t> Read(std::span<char> buffer) override {
     const la_ssize_t bytes = archive_read_data(tar_.get(), buffer.data(), buffer.size());
     if (bytes < 0) return Failure();
-    // libarchive fills the holes of a sparse entry, and does not report every such entry.
+    // libarchive expands the holes of sparse entries, and Next cannot detect all such entries, so
+    // check that the output never exceeds the input.
     output_bytes_ += static_cast<uint64_t>(bytes);
     if (output_bytes_ > input_bytes_) return Corruption("the archive has a sparse file");
     return static_cast<size_t>(bytes);
@@ -150,14 +152,14 @@ class TarReader final : public ByteSource {
   }
 
   ByteSource* const source_;
-  Status status_;  // Of the source.
+  Status status_;  // The source's first error.
   uint64_t input_bytes_ = 0;
   uint64_t output_bytes_ = 0;
   std::vector<char> buffer_ = std::vector<char>(kTarBufferBytes);
   const TarHandle tar_{archive_read_new(), archive_read_free};
 };
 
-// An archive cannot contain its own hash.
+// Encodes the manifest without archive_sha256, because an archive cannot contain its own hash.
 std::string EncodeTarManifest(Manifest manifest) {
   manifest.archive_sha256.clear();
   return EncodeManifest(manifest);

@@ -24,7 +24,7 @@ using ArchiveFileOpener = std::function<StatusOr<std::unique_ptr<ByteSource>>(co
 using ArchiveSink = std::function<Status(std::string_view bytes)>;
 
 // Passes the archive to `sink` in pieces of at most 1 MiB. The bytes depend only on the manifest
-// and the files. Returns the first error of `open`, a file or `sink`, and then writes nothing more.
+// and the files. Stops at the first error from `open`, a file read or `sink`, and returns it.
 Status WriteArchive(const Manifest& manifest, const ArchiveFileOpener& open,
                     const ArchiveSink& sink);
 

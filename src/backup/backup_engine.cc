@@ -45,7 +45,8 @@ class RepositoryImport final : public BackupImport {
   std::map<std::string, BackupFile> files_;
 };
 
-// Reads all files, even after a corrupt one, so that each is marked for the next backup.
+// Continues after a corrupt file, so that all corrupt files get marked and the next backup uploads
+// them again.
 Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
   VECTRON_ASSIGN_OR_RETURN(const Manifest manifest, repository->ReadManifest(name));
   const std::vector<BackupFile> files = DistinctFiles(manifest);
@@ -71,10 +72,10 @@ Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
 }
 
 // The job's outcome is already determined, so a failure here is only a warning.
-void CollectGarbageAfter(Job* job, Repository* repository) {
-  if (!job->Check().ok()) return;  // Left to the periodic collection.
-  const Status collected = repository->CollectGarbage([job] { return job->Check(); });
-  if (!collected.ok()) job->Warn("cannot delete unused files: " + std::string(collected.message()));
+void CollectGarbageAfterJob(Job* job, Repository* repository) {
+  if (!job->Check().ok()) return;  // The periodic garbage collection will clean up.
+  const Status gc_status = repository->CollectGarbage([job] { return job->Check(); });
+  if (!gc_status.ok()) job->Warn("cannot delete unused files: " + std::string(gc_status.message()));
 }
 
 class BackupEngineImpl final : public BackupEngine {
@@ -90,18 +91,18 @@ class BackupEngineImpl final : public BackupEngine {
   void Start(ClusterAccess cluster) override {
     cluster_ = std::move(cluster);
     storage::RemoveTree(cluster_.scratch_dir).IgnoreError();  // A restore would report the error.
-    reaping_.emplace(
+    reaper_task_.emplace(
         "restore-reaper", options_.lease / 6,
         [reaper = StagingReaper(&cluster_, options_.lease)]() mutable { reaper.Run(); });
-    collecting_.emplace("backup-gc", options_.garbage_period, [this] { CollectAllGarbage(); });
+    gc_task_.emplace("backup-gc", options_.gc_period, [this] { CollectAllGarbage(); });
     state_ = State::kServing;
   }
 
   void Stop() override {
     state_ = State::kStopped;
     jobs_.Stop();
-    collecting_.reset();
-    reaping_.reset();
+    gc_task_.reset();
+    reaper_task_.reset();
   }
 
   std::vector<std::string> Targets() const override {
@@ -111,7 +112,7 @@ class BackupEngineImpl final : public BackupEngine {
   }
 
   StatusOr<JobInfo> Create(CreateOptions options, Callback<JobInfo> done) override {
-    if (options.backup.name.empty()) options.backup.name = MakeName();
+    if (options.backup.name.empty()) options.backup.name = GenerateBackupName();
     VECTRON_ASSIGN_OR_RETURN(Repository* const repository, Resolve(&options.backup));
     if (!options.label.empty()) VECTRON_RETURN_IF_ERROR(ValidateBackupName(options.label));
     if (options.keep_count > 0 && options.label.empty()) {
@@ -123,10 +124,13 @@ class BackupEngineImpl final : public BackupEngine {
     const auto run = [this, options, repository](Job* job) {
       Status status = CreateBackup(options, cluster_, repository, job);
       if (status.ok() && options.keep_count > 0) {
-        const Status kept = repository->ApplyRetention(options.backup.name, options.keep_count);
-        if (!kept.ok()) job->Warn("cannot delete old backups: " + std::string(kept.message()));
+        const Status retention =
+            repository->ApplyRetention(options.backup.name, options.keep_count);
+        if (!retention.ok()) {
+          job->Warn("cannot delete old backups: " + std::string(retention.message()));
+        }
       }
-      CollectGarbageAfter(job, repository);
+      CollectGarbageAfterJob(job, repository);
       return status;
     };
     return jobs_.Submit(JobKind::kCreate, options.backup, run, std::move(done));
@@ -156,7 +160,7 @@ class BackupEngineImpl final : public BackupEngine {
     const auto run = [name = backup.name, repository](Job* job) -> Status {
       job->SetPhase("deleting the backup");
       VECTRON_RETURN_IF_ERROR(repository->Delete(name));
-      CollectGarbageAfter(job, repository);
+      CollectGarbageAfterJob(job, repository);
       return OkStatus();
     };
     return jobs_.Submit(JobKind::kDelete, backup, run, std::move(done));
@@ -238,7 +242,7 @@ class BackupEngineImpl final : public BackupEngine {
     return FindTargetOf(*backup);
   }
 
-  std::string MakeName() const {
+  std::string GenerateBackupName() const {
     const absl::Time now = absl::FromUnixMillis(clock_.WallTimeMs());
     return fmt::format("{}-{:08x}", absl::FormatTime("%Y%m%d-%H%M%S", now, absl::UTCTimeZone()),
                        static_cast<uint32_t>(RandomSeed()));
@@ -247,9 +251,9 @@ class BackupEngineImpl final : public BackupEngine {
   void CollectAllGarbage() {
     for (const auto& [name, repository] : repositories_) {
       if (!CheckServing().ok()) return;
-      const Status collected = repository->CollectGarbage([this] { return CheckServing(); });
-      if (collected.ok()) continue;
-      VECTRON_LOG_WARN("backup: cannot delete unused files: {}", collected.ToString());
+      const Status gc_status = repository->CollectGarbage([this] { return CheckServing(); });
+      if (gc_status.ok()) continue;
+      VECTRON_LOG_WARN("backup: cannot delete unused files: {}", gc_status.ToString());
     }
   }
 
@@ -259,8 +263,8 @@ class BackupEngineImpl final : public BackupEngine {
   std::atomic<State> state_{State::kStarting};
   ClusterAccess cluster_;  // Constant once the state is kServing.
   JobQueue jobs_;
-  std::optional<PeriodicTask> reaping_;
-  std::optional<PeriodicTask> collecting_;
+  std::optional<PeriodicTask> reaper_task_;
+  std::optional<PeriodicTask> gc_task_;
 };
 
 }  // namespace

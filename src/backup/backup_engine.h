@@ -15,14 +15,14 @@ namespace vectron::backup {
 
 struct EngineOptions {
   std::map<std::string, std::string> targets;  // URLs for OpenObjectStore, by name.
-  // If not empty, the directory of kDefaultTarget unless `targets` defines that, and the free space
-  // that backups must leave there.
+  // Directory of the default target. Ignored if it is empty or `targets` defines kDefaultTarget.
   std::string default_dir;
-  uint64_t default_dir_reserve_bytes = 0;
-  // How long a target's lock or a staging collection outlives a process that has died.
+  uint64_t default_dir_reserve_bytes = 0;  // Free space that backups must leave in `default_dir`.
+  // Lease duration of target locks and staging collections. They expire this long after their owner
+  // crashes.
   std::chrono::milliseconds lease{60'000};
-  // How often each target is checked for files that a failure or a crash has left.
-  std::chrono::milliseconds garbage_period{600'000};
+  // How often each target is checked for unreferenced files left by a failed job or a crash.
+  std::chrono::milliseconds gc_period{600'000};
 };
 
 // The BackupService of a node. Start and Stop must be called from one thread.
@@ -34,8 +34,8 @@ class BackupEngine : public BackupService {
 
   // Until this is called, requests fail with STARTING.
   virtual void Start(ClusterAccess cluster) = 0;
-  // Cancels the jobs and waits for them. Calls that they have abandoned may still complete later.
-  // Idempotent. Called by the destructor.
+  // Cancels the jobs and waits for them. Cluster calls that the jobs had in flight may still
+  // complete later. Idempotent. Called by the destructor.
   virtual void Stop() = 0;
 };
 

@@ -22,23 +22,24 @@ struct BackupRef {
 };
 
 struct CreateOptions {
-  BackupRef backup;                      // An empty name selects a unique one with the UTC time.
+  BackupRef backup;                      // If the name is empty, one is generated from the time.
   std::vector<std::string> collections;  // Names or aliases. Empty means all collections.
-  std::string label;                     // Groups the backups that share a retention. May be empty.
+  std::string label;                     // Groups backups for retention (`keep_count`). Optional.
   // If nonzero, a successful backup deletes all but the newest `keep_count` backups in the target
   // that have the same label, which must not be empty.
   uint32_t keep_count = 0;
   // Sets Manifest::archive_sha256, which takes one more read of the backup's files.
-  bool hashes_archive = false;
+  bool compute_archive_hash = false;
 };
 
 struct RestoreOptions {
   BackupRef backup;
   std::string collection;  // The name in the backup. Empty means all collections.
-  std::string new_name;    // Empty keeps the name. Requires that one collection is restored.
-  // 0 keeps the count. A different count writes and indexes all points again.
+  std::string new_name;    // Empty keeps the name. If set, exactly one collection must be restored.
+  // 0 keeps the backup's shard count. A different count rewrites and reindexes all points.
   uint32_t shard_count = 0;
-  uint32_t replication_factor = 0;  // 0 keeps the factor, limited to the number of workers.
+  // 0 keeps the backup's replication factor, capped at the number of workers.
+  uint32_t replication_factor = 0;
   // Atomically replaces an existing collection of that name, and takes over its aliases.
   // Otherwise, such a collection makes the job fail with COLLECTION_EXISTS.
   bool replace = false;
@@ -52,7 +53,7 @@ struct JobInfo {
   JobKind kind = JobKind::kCreate;
   BackupRef backup;  // With the defaults filled in.
   JobState state = JobState::kQueued;
-  Status error;       // Not OK exactly if the state is kFailed.
+  Status error;       // OK unless the state is kFailed.
   std::string phase;  // What the job is doing, for display.
   int64_t started_at_ms = 0;
   int64_t finished_at_ms = 0;  // 0 until the job ends.
@@ -61,7 +62,7 @@ struct JobInfo {
   uint64_t reused_bytes = 0;  // The part of done_bytes that the target already had.
   uint32_t total_shard_count = 0;
   uint32_t done_shard_count = 0;
-  std::vector<std::string> collections;  // Those backed up or restored so far.
+  std::vector<std::string> collections;  // The collections backed up or restored so far.
   std::vector<std::string> warnings;     // For example, an alias that was already in use.
 };
 
@@ -70,7 +71,8 @@ struct BackupInfo {
   Status error;  // Why the manifest is unreadable. If not OK, the fields below are empty.
   int64_t created_at_ms = 0;
   std::string label;
-  uint64_t size_bytes = 0;  // Of its distinct files, including those shared with other backups.
+  // Total size of the backup's distinct files, including those shared with other backups.
+  uint64_t size_bytes = 0;
   struct Collection {
     std::string name;
     uint64_t point_count = 0;
@@ -79,7 +81,7 @@ struct BackupInfo {
   std::vector<Collection> collections;
 };
 
-// Adds a backup that was exported elsewhere to a target. Destroying it before Commit leaves no
+// Imports a previously exported backup into a target. Destroying it before Commit leaves no
 // backup. Its methods block. Not thread-safe.
 class BackupImport {
  public:
@@ -113,7 +115,8 @@ class BackupService {
   // The backup contains every write that was acknowledged before the call. The job fails with
   // BACKUP_EXISTS if the name is in use.
   virtual StatusOr<JobInfo> Create(CreateOptions options, Callback<JobInfo> done) = 0;
-  // Each collection appears atomically, with its payload indexes, id sets and unused aliases.
+  // Each collection appears atomically, with its payload indexes, id sets and those of its aliases
+  // whose names are not taken.
   virtual StatusOr<JobInfo> Restore(RestoreOptions options, Callback<JobInfo> done) = 0;
   // Reads every file of the backup and checks its size and hash.
   virtual StatusOr<JobInfo> Verify(BackupRef backup, Callback<JobInfo> done) = 0;
@@ -135,7 +138,7 @@ class BackupService {
   // To export a backup, send EncodeManifest(manifest) and then its DistinctFiles.
   virtual StatusOr<Manifest> ReadManifest(const BackupRef& backup) = 0;
   // The stream yields exactly `file.size_bytes` bytes. If they do not match the hash, it fails
-  // with CORRUPTION before it yields the last one. The service must outlive the stream.
+  // with CORRUPTION before it yields the last byte. The service must outlive the stream.
   virtual StatusOr<std::unique_ptr<ByteSource>> OpenFile(const std::string& target,
                                                          const BackupFile& file) = 0;
   // `manifest` must come from DecodeManifest. Returns BACKUP_EXISTS if the name is in use. The

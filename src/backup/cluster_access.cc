@@ -14,8 +14,8 @@ namespace {
 
 using TransferStep = cluster::TransferRequest::Step;
 
-// For the steps that process a whole shard. A dead node is detected earlier, when its connection
-// fails.
+// Timeout of the transfer steps that process a whole shard. A dead node is detected earlier, when
+// its connection fails.
 constexpr std::chrono::hours kWholeShardTimeout{2};
 // A chunk may queue behind other transfers' steps on the worker.
 constexpr std::chrono::minutes kChunkTimeout{2};
@@ -72,9 +72,9 @@ StatusOr<std::string> ShardTransfer::Read(const std::string& path, uint64_t offs
 Status ShardTransfer::BeginImport() {
   const TransferRetries retries(cluster_.clock, &job_);
   while (true) {
-    const Status begun = Call(MakeRequest(TransferStep::kBeginImport, kChunkTimeout)).status();
-    if (!absl::IsUnavailable(begun)) return begun;
-    VECTRON_RETURN_IF_ERROR(retries.PauseOrFail(begun));
+    const Status status = Call(MakeRequest(TransferStep::kBeginImport, kChunkTimeout)).status();
+    if (!absl::IsUnavailable(status)) return status;
+    VECTRON_RETURN_IF_ERROR(retries.PauseOrFail(status));
   }
 }
 

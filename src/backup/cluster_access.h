@@ -20,7 +20,7 @@ namespace vectron::backup {
 
 class Job;
 
-// How jobs reach the cluster. Nothing is owned, and everything must be thread-safe.
+// The cluster interfaces that backup jobs use. The pointees are not owned and must be thread-safe.
 struct ClusterAccess {
   // The timeout of a call that does a small, fixed amount of work.
   static constexpr std::chrono::seconds kCallTimeout{30};
@@ -33,12 +33,12 @@ struct ClusterAccess {
 
   // The remaining fields are for restores that change the shard count.
   gateway::Gateway* gateway = nullptr;
-  Limits limits;            // Those of the gateway.
+  Limits limits;            // The gateway's request limits.
   std::string scratch_dir;  // Holds one shard's store at a time. Its contents may be deleted.
   uint64_t disk_reserve_bytes = 0;
 
   Deadline CallDeadline() const { return clock->Now() + kCallTimeout; }
-  // A linearizable read. Returns UNSUPPORTED until all nodes support backups.
+  // Reads the cluster map linearizably. Returns UNSUPPORTED until all nodes support backups.
   StatusOr<cluster::ClusterMapPtr> ReadMap(Job* job) const;
 };
 

@@ -36,7 +36,7 @@ class ExportedFile final : public ByteSource {
   ShardTransfer& transfer_;
   const BackupFile& file_;
   Job& job_;
-  uint64_t offset_ = 0;  // Of the next chunk.
+  uint64_t offset_ = 0;  // File offset of the next chunk.
   std::string chunk_;
   size_t used_bytes_ = 0;
 };
@@ -62,7 +62,8 @@ StatusOr<ShardExport> ExportFromAnyReplica(const ClusterAccess& cluster,
   return error;
 }
 
-// Snapshots from before and after a vector was added or removed could not be restored together.
+// Fails if a named vector was added to or removed from the collection. Shard snapshots from before
+// and after such a change could not be restored together.
 Status CheckVectorsUnchanged(const ClusterAccess& cluster, const cluster::CollectionInfo& info,
                              Job* job) {
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster.ReadMap(job));
@@ -123,11 +124,11 @@ StatusOr<CollectionBackup> BackUpCollection(const ClusterAccess& cluster,
                                             Repository::Writer* writer, Job* job) {
   CollectionBackup backup{{info.config, info.attributes}, info.payload_schema, info.aliases, {}};
   for (size_t i = 0; i < info.shards.size(); ++i) {
-    const std::string part =
+    const std::string shard_label =
         fmt::format("shard {} of {} of '{}'", i + 1, info.shards.size(), info.config.name);
-    job->SetPhase("taking a snapshot of " + part);
+    job->SetPhase("taking a snapshot of " + shard_label);
     VECTRON_ASSIGN_OR_RETURN(const ShardExport exported, ExportShard(cluster, info, i, job));
-    job->SetPhase("uploading " + part);
+    job->SetPhase("uploading " + shard_label);
     VECTRON_RETURN_IF_ERROR(UploadShard(exported, writer, job));
     backup.shards.push_back(
         {info.shards[i].range, exported.snapshot.point_count, exported.snapshot.files});
@@ -137,7 +138,7 @@ StatusOr<CollectionBackup> BackUpCollection(const ClusterAccess& cluster,
 
 using CollectionsByName = std::map<std::string, const cluster::CollectionInfo*>;
 
-// Resolves names and aliases. No names select all collections.
+// Resolves names and aliases. An empty list selects all collections.
 StatusOr<CollectionsByName> SelectCollections(const cluster::ClusterMap& map,
                                               const std::vector<std::string>& names) {
   CollectionsByName all;
@@ -185,7 +186,7 @@ Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
     manifest.collections.push_back(*std::move(backup));
     job->Update([&](JobInfo& info) { info.collections.push_back(name); });
   }
-  if (options.hashes_archive) {
+  if (options.compute_archive_hash) {
     job->SetPhase("computing the checksum");
     const auto open = [repository](const BackupFile& file) { return repository->OpenFile(file); };
     const auto check = [job] { return job->Check(); };

@@ -17,7 +17,7 @@
 namespace vectron::backup {
 namespace {
 
-// No key starts with a dot.
+// Name prefix of temporary files. It cannot collide with a key, because no key starts with a dot.
 constexpr std::string_view kIncompletePrefix = ".incomplete-";
 
 // Converts a file system error to the errors of an ObjectStore.

@@ -17,7 +17,7 @@
 
 namespace vectron::backup {
 
-// The progress and the cancellation flag of one job, and waits that end when it is cancelled. One
+// Holds the progress and the cancellation flag of one job, and provides cancellable waits. One
 // thread runs the job, while others observe it. Thread-safe.
 class Job : public std::enable_shared_from_this<Job> {
  public:
@@ -32,7 +32,8 @@ class Job : public std::enable_shared_from_this<Job> {
   Status Advance(uint64_t bytes);
 
   void Cancel() { cancelled_ = true; }
-  // For the calls made through Await, which keep the flag alive.
+  // Returns the cancellation flag, to pass to calls made through Await. Await keeps the job alive
+  // until the call completes.
   const std::atomic<bool>* cancelled() const { return &cancelled_; }
   // Returns CANCELLED once the job is cancelled.
   Status Check() const;

@@ -32,18 +32,19 @@ const char* JobKindLabel(JobKind kind) {
 
 JobQueue::JobQueue(const Clock* clock, MetricsRegistry* metrics)
     : clock_(*clock),
-      finished_(prometheus::BuildCounter()
-                    .Name("vectron_backup_jobs_total")
-                    .Help("Backup jobs that this node has finished, by kind and result")
-                    .Register(*metrics)),
+      finished_jobs_counter_(
+          prometheus::BuildCounter()
+              .Name("vectron_backup_jobs_total")
+              .Help("Backup jobs that this node has finished, by kind and result")
+              .Register(*metrics)),
       pool_({.name = "backup",
              .queue_count_max = kQueuedJobsMax,
              .priority = ThreadPriority::kBackground}) {
-  // Alerts on an increase need the series to exist beforehand.
+  // Create all series at zero, so that alerts on increase() see the first increment.
   for (const JobKind kind :
        {JobKind::kCreate, JobKind::kRestore, JobKind::kVerify, JobKind::kDelete}) {
     for (const char* result : {"succeeded", "failed"}) {
-      finished_.Add({{"kind", JobKindLabel(kind)}, {"result", result}});
+      finished_jobs_counter_.Add({{"kind", JobKindLabel(kind)}, {"result", result}});
     }
   }
 }
@@ -85,12 +86,13 @@ void JobQueue::Run(Job* job, const std::function<Status(Job*)>& run) {
     MutexLock lock(mutex_);
     if (stopping_) status = MakeError(Reason::kShuttingDown, "the node stopped during the job");
   }
-  const JobInfo last = job->info();
+  const JobInfo job_info = job->info();
   const char* const result = status.ok() ? "succeeded" : "failed";
-  finished_.Add({{"kind", JobKindLabel(last.kind)}, {"result", result}}).Increment();
-  const std::string summary =
-      fmt::format("backup: job {} to {} '{}' in target '{}' {}", last.id, JobKindLabel(last.kind),
-                  last.backup.name, last.backup.target, result);
+  finished_jobs_counter_.Add({{"kind", JobKindLabel(job_info.kind)}, {"result", result}})
+      .Increment();
+  const std::string summary = fmt::format("backup: job {} to {} '{}' in target '{}' {}",
+                                          job_info.id, JobKindLabel(job_info.kind),
+                                          job_info.backup.name, job_info.backup.target, result);
   if (status.ok()) {
     VECTRON_LOG_INFO("{}", summary);
   } else {

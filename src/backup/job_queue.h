@@ -37,7 +37,7 @@ class JobQueue {
   void Run(Job* job, const std::function<Status(Job*)>& run);
 
   const Clock& clock_;
-  prometheus::Family<prometheus::Counter>& finished_;
+  prometheus::Family<prometheus::Counter>& finished_jobs_counter_;
   mutable Mutex mutex_;
   bool stopping_ ABSL_GUARDED_BY(mutex_) = false;
   std::deque<std::shared_ptr<Job>> jobs_ ABSL_GUARDED_BY(mutex_);

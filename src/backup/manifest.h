@@ -39,7 +39,8 @@ struct CollectionBackup {
   bool operator==(const CollectionBackup&) const = default;
 };
 
-// Describes a backup. It has no node, shard or cluster ids, and not even the backup's own name.
+// Describes the contents of a backup. It contains neither node, shard or cluster ids nor the
+// backup's name.
 struct Manifest {
   int64_t created_at_ms = 0;  // Unix time at which the backup began.
   std::string label;          // See CreateOptions::label.

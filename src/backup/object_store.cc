@@ -10,7 +10,7 @@ StatusOr<std::unique_ptr<ObjectStore>> OpenObjectStore(std::string_view url) {
   constexpr std::string_view kFileScheme = "file://";
   if (url.starts_with(kFileScheme)) url.remove_prefix(kFileScheme.size());
   if (url.starts_with('/')) return MakeDirectoryStore(std::string(url));
-  // The URL is not repeated, because it might contain credentials.
+  // The error omits the URL, because it might contain credentials.
   return InvalidArgument("the URL is neither an absolute path nor of a supported scheme");
 }
 

@@ -33,7 +33,7 @@ StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection,
   return backups->Create({.backup = NewSnapshotRef(clock, kSnapshotLabel),
                           .collections = {std::move(collection)},
                           .label = kSnapshotLabel,
-                          .hashes_archive = true},
+                          .compute_archive_hash = true},
                          std::move(done));
 }
 
