@@ -72,7 +72,7 @@ class CodeStore {
   void TrainIfDue(uint64_t live_count);
 
   // Frees generations that are no longer in use. Thread-safe.
-  void DropOld();
+  void FreeOldGenerations();
 
   // Releases the memory of the codes of slots [first, first + count). See SlabArray::Discard.
   uint64_t Discard(uint64_t first, uint64_t count);

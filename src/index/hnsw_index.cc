@@ -100,11 +100,11 @@ class HnswIndex::SnapshotImpl final : public VectorIndex::Snapshot {
       : snapshots_(std::move(snapshots)),
         live_slots_(std::make_shared<const LiveSlots>(std::move(live_slots))) {
     MutexLock lock(snapshots_->mutex);
-    position_ = snapshots_->alive.emplace(sequence, live_slots_);
+    position_ = snapshots_->open_snapshots.emplace(sequence, live_slots_);
   }
   ~SnapshotImpl() override {
     MutexLock lock(snapshots_->mutex);
-    snapshots_->alive.erase(position_);
+    snapshots_->open_snapshots.erase(position_);
   }
 
   const LiveSlots& live_slots() const { return *live_slots_; }
@@ -113,7 +113,7 @@ class HnswIndex::SnapshotImpl final : public VectorIndex::Snapshot {
  private:
   const std::shared_ptr<SnapshotRegistry> snapshots_;
   const std::shared_ptr<const LiveSlots> live_slots_;
-  SnapshotRegistry::Alive::iterator position_;
+  SnapshotRegistry::OpenSnapshots::iterator position_;
 };
 
 float ScoreOf(Metric metric, float distance) {
@@ -166,7 +166,7 @@ Status HnswIndex::Reserve(uint64_t slots) {
   const bool ok = core_.live.Reserve(slots) && core_.labels.Reserve(slots) &&
                   removing_.Reserve(slots) && core_.graph.Reserve(slots) &&
                   core_.codes.Reserve(slots);
-  return ok ? OkStatus() : NoMemory();
+  return ok ? OkStatus() : OutOfMemoryError();
 }
 
 template <typename Read>
@@ -189,7 +189,7 @@ StatusOr<Slot> HnswIndex::TakeSlot() {
   return static_cast<Slot>(slot);
 }
 
-Status HnswIndex::NoMemory() const {
+Status HnswIndex::OutOfMemoryError() const {
   return MakeError(
       Reason::kOverloaded,
       fmt::format("out of memory adding a vector of dimension {} to an index of {} vectors",
@@ -202,7 +202,7 @@ StatusOr<Slot> HnswIndex::Put(std::span<const float> vector, uint64_t label) {
   const bool is_new = slot == core_.slot_count.load(std::memory_order_relaxed);
   if (!core_.vectors.Write(slot, vector.data())) {
     if (!is_new) free_.Add({&slot, 1});
-    return NoMemory();
+    return OutOfMemoryError();
   }
   core_.labels[slot] = label;
   core_.graph.Reset(slot);
@@ -234,7 +234,8 @@ void HnswIndex::Delete(Slot slot) {
   core_.dead_count.fetch_add(1, std::memory_order_relaxed);
   core_.live.Clear(slot);
   core_.live_count.fetch_sub(1, std::memory_order_relaxed);
-  // This races with LinkOne. The second of the two sees the bit set by the first.
+  // This races with LinkOne, which sets kLinked. Whichever runs second sees the other's bit, so the
+  // count is decremented exactly once.
   if (!(core_.graph.AddState(slot, Graph::kDead) & Graph::kLinked)) {
     core_.unindexed_vector_count.fetch_sub(1, std::memory_order_relaxed);
   }
@@ -255,7 +256,7 @@ size_t HnswIndex::LinkPending(size_t count_max) {
     ++count;
   }
   core_.epochs.Collect();
-  core_.codes.DropOld();
+  core_.codes.FreeOldGenerations();
   // While vectors arrive faster than they are linked, background threads never get to call
   // Consolidate. Do it here so that tombstones and their memory stay bounded.
   const uint64_t indexed_vector_count = core_.indexed_vector_count.load(std::memory_order_relaxed);
@@ -317,13 +318,14 @@ std::vector<uint64_t> HnswIndex::FragmentedLabels() {
 
 uint64_t HnswIndex::OldestSnapshot() const {
   MutexLock lock(snapshots_->mutex);
-  return snapshots_->alive.empty() ? Consolidator::kNoSnapshot : snapshots_->alive.begin()->first;
+  return snapshots_->open_snapshots.empty() ? Consolidator::kNoSnapshot
+                                            : snapshots_->open_snapshots.begin()->first;
 }
 
 std::function<bool(Slot slot, uint64_t sequence)> HnswIndex::InSnapshots() const {
   MutexLock lock(snapshots_->mutex);
-  return [alive = snapshots_->alive](Slot slot, uint64_t sequence) {
-    return std::any_of(alive.begin(), alive.upper_bound(sequence),
+  return [open_snapshots = snapshots_->open_snapshots](Slot slot, uint64_t sequence) {
+    return std::any_of(open_snapshots.begin(), open_snapshots.upper_bound(sequence),
                        [slot](const auto& entry) { return entry.second->Live(slot); });
   };
 }
@@ -334,12 +336,12 @@ StatusOr<std::vector<Hit>> HnswIndex::Search(std::span<const float> query,
   if (options.k == 0) return InvalidArgument("k is 0, but must be at least 1");
   ThreadScratch<SearchScratch> scratch;
   SlotFilter filter(options, core_.live);
-  return Find(query, options, filter, scratch.get());
+  return SearchOne(query, options, filter, scratch.get());
 }
 
-StatusOr<std::vector<Hit>> HnswIndex::Find(std::span<const float> query,
-                                           const SearchOptions& options, SlotFilter& filter,
-                                           SearchScratch* scratch) const {
+StatusOr<std::vector<Hit>> HnswIndex::SearchOne(std::span<const float> query,
+                                                const SearchOptions& options, SlotFilter& filter,
+                                                SearchScratch* scratch) const {
   const DotProductScale scale(core_.options.metric, query, &scratch->scaled_query);
   const auto run = [&] {
     return Searcher(core_, options, scale, filter, scratch).Run(scale.vector());
@@ -368,7 +370,7 @@ StatusOr<std::vector<std::vector<Hit>>> HnswIndex::SearchBatch(std::span<const f
   results.reserve(queries.size() / dimension);
   for (size_t first = 0; first < queries.size(); first += dimension) {
     VECTRON_ASSIGN_OR_RETURN(
-        auto hits, Find(queries.subspan(first, dimension), options, filter, scratch.get()));
+        auto hits, SearchOne(queries.subspan(first, dimension), options, filter, scratch.get()));
     results.push_back(std::move(hits));
   }
   return results;

@@ -60,15 +60,15 @@ class HnswIndex final : public VectorIndex {
   class SnapshotImpl;
 
   // `query` must already be validated.
-  StatusOr<std::vector<Hit>> Find(std::span<const float> query, const SearchOptions& options,
-                                  SlotFilter& filter, SearchScratch* scratch) const;
+  StatusOr<std::vector<Hit>> SearchOne(std::span<const float> query, const SearchOptions& options,
+                                       SlotFilter& filter, SearchScratch* scratch) const;
   float DistanceTo(std::span<const float> query, const std::byte* row) const;
   // Returns the result of read(), or an error if it failed to read a vector from the VectorSource.
   template <typename Read>
   auto WithReadErrorCheck(const Read& read) const -> decltype(read());
   void RebuildEntryPoints();
   StatusOr<Slot> TakeSlot();
-  Status NoMemory() const;
+  Status OutOfMemoryError() const;
   Status Reserve(uint64_t slots);
   void LinkOne(const UnindexedQueue::Claimed& claimed, LinkScratch* scratch);
   uint64_t OldestSnapshot() const;
@@ -79,8 +79,10 @@ class HnswIndex final : public VectorIndex {
   GraphBuilder builder_;
   Consolidator consolidator_;
 
-  bool has_oversized_checkpoint_ = false;  // Constant after Restore.
-  uint64_t sequence_ = 1;                  // Orders deletions and snapshots. Apply thread only.
+  // Whether the loaded checkpoint holds full vectors although the index has a VectorSource.
+  // Constant after Restore.
+  bool has_oversized_checkpoint_ = false;
+  uint64_t sequence_ = 1;  // Orders deletions and snapshots. Apply thread only.
 
   Mutex consolidate_mutex_;  // Held while slots move from consolidator_ to free_.
   FreeSlots free_;
@@ -88,10 +90,10 @@ class HnswIndex final : public VectorIndex {
   // The open snapshots, by sequence number. Ownership is shared with them because a snapshot may
   // outlive the index.
   struct SnapshotRegistry {
-    using Alive = std::multimap<uint64_t, std::shared_ptr<const LiveSlots>>;
+    using OpenSnapshots = std::multimap<uint64_t, std::shared_ptr<const LiveSlots>>;
 
     Mutex mutex;
-    Alive alive ABSL_GUARDED_BY(mutex);
+    OpenSnapshots open_snapshots ABSL_GUARDED_BY(mutex);
   };
   const std::shared_ptr<SnapshotRegistry> snapshots_ = std::make_shared<SnapshotRegistry>();
 };

@@ -13,12 +13,13 @@ std::unique_ptr<ExternalVectors> IndexCore::MakeExternalVectors() const {
             if ((graph.State(slot) & (Graph::kUsed | Graph::kDead)) != Graph::kUsed) return {};
             return labels[slot];
           },
-          .approximate = [this](Slot slot, float* vector) { Approximate(slot, vector); }});
+          .approximate = [this](Slot slot, float* vector) { SubstituteVector(slot, vector); }});
 }
 
-void IndexCore::Approximate(Slot slot, float* vector) const {
+void IndexCore::SubstituteVector(Slot slot, float* vector) const {
   if (const CodeSet* set = codes.current()) return set->quantizer->Decode(set->Row(slot), vector);
-  // The quantizer will be trained on this, so another vector is better than a constant.
+  // There are no codes to decode yet. The result may be used to train the quantizer, so substitute
+  // another live vector, and use zeros only if none can be read.
   constexpr uint64_t kTriesMax = 64;
   const uint64_t count = SlotCount();
   for (uint64_t i = 1; i < std::min(count, kTriesMax); ++i) {

@@ -56,8 +56,8 @@ struct IndexCore {
   }
   // Returns a scorer that uses codes if they exist, none is clipped, and `predicate` returns true
   // for them. Otherwise the scorer uses floats.
-  template <typename Accepts>
-  Scorer MakeScorerIf(Accepts&& predicate) const {
+  template <typename Predicate>
+  Scorer MakeScorerIf(Predicate&& predicate) const {
     const CodeSet* set = codes.current();
     const bool use = set != nullptr && !set->has_clipped_codes.load(std::memory_order_relaxed) &&
                      predicate(*set);
@@ -66,7 +66,8 @@ struct IndexCore {
   uint64_t SlotCount() const { return slot_count.load(std::memory_order_acquire); }
 
   // Maximum fallback rate at which codes are used to modify the graph. It is higher if the floats
-  // are on disk, or probably so (low-bit codes), because building on them is then very slow.
+  // are on disk or, as with low-bit codes, probably paged out, because building on floats is then
+  // very slow.
   double BuildFallbackRateMax(const CodeSet& set) const {
     return external != nullptr || set.rabitq != nullptr ? 0.25 : 0.02;
   }
@@ -90,14 +91,15 @@ struct IndexCore {
   std::atomic<uint64_t> indexed_vector_count{0};    // Nodes in the graph, including deleted ones.
   // Deleted vectors whose slots are not free yet. Incremented before the live bit is cleared.
   std::atomic<uint64_t> dead_count{0};
-  // Searches that found mostly deleted nodes. They trigger consolidation even if few nodes are
-  // deleted overall.
+  // Number of searches that found mostly deleted nodes. They trigger consolidation even if few
+  // nodes are deleted overall.
   mutable std::atomic<uint64_t> obstructed_count{0};
 
  private:
   std::unique_ptr<ExternalVectors> MakeExternalVectors() const;
-  // See ExternalVectors::Context.
-  void Approximate(Slot slot, float* vector) const;
+  // Writes a substitute for a vector that cannot be read from the VectorSource: its decoded code,
+  // or another live vector if there are no codes yet.
+  void SubstituteVector(Slot slot, float* vector) const;
 };
 
 }  // namespace vectron::index

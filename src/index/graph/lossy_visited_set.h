@@ -16,11 +16,11 @@ namespace vectron::index {
 class LossyVisitedSet {
  public:
   // Returns the table size in bytes for the given ef.
-  static size_t BytesOf(size_t ef) { return SizeOf(ef) * sizeof(uint32_t); }
+  static size_t BytesOf(size_t ef) { return EntryCount(ef) * sizeof(uint32_t); }
 
   // Clears the table and sizes it for the given ef.
   void Reset(size_t ef) {
-    const size_t size = SizeOf(ef);
+    const size_t size = EntryCount(ef);
     shift_ = 32 - std::countr_zero(size);
     entries_.assign(size, kEmpty);
   }
@@ -39,7 +39,7 @@ class LossyVisitedSet {
   static constexpr size_t kEfMin = 16;
   static constexpr size_t kEfMax = size_t{1} << 16;
   static constexpr uint32_t kEmpty = ~uint32_t{0};
-  static size_t SizeOf(size_t ef) {
+  static size_t EntryCount(size_t ef) {
     return std::bit_ceil(std::clamp(ef, kEfMin, kEfMax) * kEntriesPerEf);
   }
 

@@ -10,10 +10,12 @@
 namespace vectron::index {
 namespace {
 
+// Returns the pruning factor alpha (see NeighborSelector): 1.1, or its square for squared
+// distances.
 float AlphaOf(const Scorer& scorer) { return scorer.is_squared() ? 1.21f : 1.1f; }
 
 // Number of candidates examined after the list is full.
-constexpr size_t kExaminedMax = 8;
+constexpr size_t kOverflowCandidatesMax = 8;
 
 }  // namespace
 
@@ -57,19 +59,19 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
   if (count == 0) return false;
   const Scorer floats = scorer.WithFloats();
   std::array<const std::byte*, kCompared> rows;
-  std::array<float, kCompared> coded;
+  std::array<float, kCompared> quantized;
   std::array<float, kCompared> exact;
   std::array<Slot, kCompared> slots;
   for (size_t i = 0; i < count; ++i) {
     rows[i] = floats.Row(candidates[i].slot);
     floats.Prefetch(rows[i]);
-    coded[i] = static_cast<float>(scorer.ToMetric(candidates[i].distance));
+    quantized[i] = static_cast<float>(scorer.ToMetric(candidates[i].distance));
     slots[i] = candidates[i].slot;
   }
   floats.PrepareNode(slot, &scratch->origin);
   floats.Distances(scratch->origin, rows.data(), count, exact.data());
   floats.AdjustForNorms(scratch->origin, slots.data(), count, exact.data());
-  const QuantizationNoise noise(exact.data(), coded.data(), count);
+  const QuantizationNoise noise(exact.data(), quantized.data(), count);
   const double bound = scorer.ToMetric(scratch->graph_search.pool.bound());
   bool needs_fallback = noise.ExpectedRecallLoss(exact.data(), count, bound) > loss_max;
   // Selection depends on ratios of distances, so also limit the relative error.
@@ -77,8 +79,8 @@ bool NeighborSelector::CodesAreTooNoisy(const Scorer& scorer, Slot slot,
   const double sum = std::accumulate(exact.begin(), exact.begin() + count, 0.0);
   // Vectors much closer together than one quantization step all get the same code distance. Their
   // error then appears as bias rather than deviation, and is as large as the distances.
-  const double off_by = std::max(noise.deviation(), std::abs(noise.bias()));
-  needs_fallback = needs_fallback || off_by * static_cast<double>(count) > noise_max * sum;
+  const double typical_error = std::max(noise.deviation(), std::abs(noise.bias()));
+  needs_fallback = needs_fallback || typical_error * static_cast<double>(count) > noise_max * sum;
   scorer.RecordFallback(needs_fallback);
   return needs_fallback;
 }
@@ -118,30 +120,31 @@ void NeighborSelector::SelectForNewNode(const Scorer& scorer, size_t count_max,
   std::vector<Slot>& selected = scratch->selected;
   selected.clear();
   LimitDuplicates(scorer, count_max / 2, &scratch->candidates);
-  Add(scorer, {1.0f, count_max}, scratch);
+  AddUnoccluded(scorer, {1.0f, count_max}, scratch);
   if (selected.size() == count_max) return;
   std::erase_if(scratch->candidates, [&](const Candidate& candidate) {
     return std::find(selected.begin(), selected.end(), candidate.slot) != selected.end();
   });
-  Add(scorer, {AlphaOf(scorer), count_max}, scratch);
+  AddUnoccluded(scorer, {AlphaOf(scorer), count_max}, scratch);
 }
 
 void NeighborSelector::Select(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const {
   LimitDuplicates(scorer, count_max / 2, &scratch->candidates);
-  Add(scorer, {AlphaOf(scorer), count_max}, scratch);
+  AddUnoccluded(scorer, {AlphaOf(scorer), count_max}, scratch);
 }
 
 void NeighborSelector::SelectWithReplacement(const Scorer& scorer, size_t count_max,
                                              LinkScratch* scratch) const {
   LimitDuplicates(scorer, count_max / 2, &scratch->candidates);
-  Add(scorer, {AlphaOf(scorer), count_max, kExaminedMax}, scratch);
+  AddUnoccluded(scorer, {AlphaOf(scorer), count_max, kOverflowCandidatesMax}, scratch);
 }
 
 void NeighborSelector::Extend(const Scorer& scorer, size_t count_max, LinkScratch* scratch) const {
-  Add(scorer, {AlphaOf(scorer), count_max}, scratch);
+  AddUnoccluded(scorer, {AlphaOf(scorer), count_max}, scratch);
 }
 
-void NeighborSelector::Add(const Scorer& scorer, Limits limits, LinkScratch* scratch) const {
+void NeighborSelector::AddUnoccluded(const Scorer& scorer, Limits limits,
+                                     LinkScratch* scratch) const {
   constexpr size_t kBatch = 4;
   std::vector<Slot>& selected = scratch->selected;
   std::vector<const std::byte*>& rows = scratch->rows;

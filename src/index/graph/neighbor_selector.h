@@ -15,15 +15,16 @@ struct LinkScratch {
   PreparedQuery origin;  // The node whose list is being pruned.
   PreparedQuery pivot;   // The candidate being compared with the selected neighbors.
   std::vector<Candidate> candidates;
-  std::vector<Candidate> nearest;
+  std::vector<Candidate> nearest;  // The nearest layer 0 candidates, checked for duplicates.
   std::vector<Slot> neighbors;
   std::vector<Slot> selected;
   std::vector<Slot> parent_candidates;
-  // For each selected neighbor, whether an earlier one is closer to it than the node is.
+  // For each selected neighbor, whether a previously selected neighbor is closer to it than the
+  // node is.
   std::vector<uint8_t> dominated;
   std::vector<const std::byte*> rows;
   std::vector<float> distances;
-  std::array<std::vector<Slot>, kLevelMax + 1> lists;
+  std::array<std::vector<Slot>, kLevelMax + 1> lists;  // The new node's neighbors on each layer.
 };
 
 // Selects a node's neighbors from a list of candidates.
@@ -80,7 +81,7 @@ class NeighborSelector {
 
   void LimitDuplicates(const Scorer& scorer, size_t duplicates_max,
                        std::vector<Candidate>* candidates) const;
-  void Add(const Scorer& scorer, Limits limits, LinkScratch* scratch) const;
+  void AddUnoccluded(const Scorer& scorer, Limits limits, LinkScratch* scratch) const;
 
   const Graph& graph_;
   const SlotBitmap& live_;

@@ -75,7 +75,7 @@ struct Kernels {
   size_t (*encode)(const float* vector, const float* low, const float* inverse_step,
                    size_t dimension, uint8_t* code);
 
-  // The results are not finite on overflow.
+  // Computes the FactorSums of `query`. The results are not finite on overflow.
   FactorSums (*measure_factors)(const float* query, const float* low, const float* step,
                                 size_t dimension);
   // factors[d] = query[d] * step[d] * scale, rounded to nearest even. The results must fit in 16
@@ -102,7 +102,7 @@ const Kernels& ChooseKernels(const char* requested, const char** warning);
 // this CPU. Logs a warning if the variable cannot be honored. The choice is made once per process.
 const Kernels& BestKernels();
 
-// Each is defined in its own source file.
+// Each kernel table is defined in its own source file.
 extern const Kernels kScalarKernels;
 // Kernels that several instruction sets share. Compilers vectorize the portable one.
 void DotPackedPortable(const int8_t* query, const std::byte* const* rows, size_t count,
