@@ -19,7 +19,7 @@ bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
 FenceScope PendingChangeScope(const cluster::CollectionInfo& collection, const std::string& name) {
   const FenceScope rerouting_scope =
       collection.config.name == name ? FenceScope::kAll : FenceScope::kAliases;
-  if (ScopeIncludes(collection.pending_change_scope, routing)) return FenceScope::kAll;
+  if (ScopeIncludes(collection.pending_change_scope, rerouting_scope)) return FenceScope::kAll;
   return ScopeIncludes(collection.pending_change_scope, FenceScope::kSettings)
              ? FenceScope::kSettings
              : FenceScope::kNone;

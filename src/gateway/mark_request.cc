@@ -8,7 +8,8 @@
 namespace vectron::gateway {
 namespace {
 
-// Lets a replica that has just restarted be compacted while this node is still reconnecting to it.
+// How long to retry a compaction request. This node may still be reconnecting to a replica that has
+// just restarted.
 constexpr std::chrono::seconds kCompactRetryTime{3};
 constexpr std::chrono::milliseconds kReplicaRetryDelay{100};
 
@@ -41,9 +42,9 @@ void CallAllReplicas(Core& core, std::vector<cluster::ShardReplica> replicas,
                      const Request& request, Deadline retry_until, Done done) {
   struct Pending {
     Pending(size_t initial_count, Done callback)
-        : count(initial_count), done(std::move(callback)) {}
+        : remaining(initial_count), done(std::move(callback)) {}
     Report report;
-    std::atomic<size_t> count;
+    std::atomic<size_t> remaining;
     Done done;
   };
   const auto pending = std::make_shared<Pending>(replicas.size(), std::move(done));
@@ -52,13 +53,14 @@ void CallAllReplicas(Core& core, std::vector<cluster::ShardReplica> replicas,
   for (size_t i = 0; i < replicas.size(); ++i) {
     const auto respond = [pending, i, replica = replicas[i]](StatusOr<Response> response) {
       pending->report.replicas[i] = {replica, std::move(response)};
-      if (--pending->count == 0) pending->done(std::move(pending->report));
+      if (--pending->remaining == 0) pending->done(std::move(pending->report));
     };
     CallReplica(core, replicas[i].node, method, request, retry_until, respond);
   }
 }
 
-// Adds a failure for each copy of the shard in `map` that the compaction did not reach.
+// Adds a failure for each current or former replica of the shard in `map` that the compaction did
+// not reach.
 void AddMissedReplicas(const cluster::ClusterMap& map, ShardId shard, CompactReport* report) {
   const auto add = [&](ReplicaId replica, NodeId node, std::string_view message) {
     for (const CompactReport::Replica& reported_replica : report->replicas) {
@@ -85,11 +87,11 @@ void AddMissedReplicas(const cluster::ClusterMap& map, ShardId shard, CompactRep
 
 }  // namespace
 
-MarkOperation::MarkOperation(std::string collection, ShardId shard, Deadline end,
+MarkOperation::MarkOperation(std::string collection, ShardId shard, Deadline replica_deadline,
                              RequestOptions options, AnyReply reply)
     : OperationBase{std::move(collection), std::move(options)},
       shard_(shard),
-      end_(end),
+      replica_deadline_(replica_deadline),
       reply_(std::move(reply)) {}
 
 Status MarkOperation::Validate(const cluster::CollectionInfo& info, const Limits&) const {
@@ -118,20 +120,20 @@ void MarkOperation::Finish(Core& core, const std::vector<Part<MarkOperation>*>& 
   const Part<MarkOperation>& part = *parts.front();
   if (!part.outcome.ok()) return Fail(core, part.outcome.status());
   cluster::ReadOptions read;
-  read.deadline = end_;
+  read.deadline = replica_deadline_;
   read.cancelled = options.cancelled;
   const LogIndex mark = part.outcome->index;
-  if (auto* verified = std::get_if<Reply<VerifyReport>>(&reply_)) {
+  if (auto* verify_reply = std::get_if<Reply<VerifyReport>>(&reply_)) {
     return CallAllReplicas<VerifyReport>(core, part.shard->replicas, &cluster::WorkerApi::Verify,
                                          {part.Route(), read, mark}, /*retry_until=*/Deadline(),
-                                         std::move(*verified));
+                                         std::move(*verify_reply));
   }
-  auto compacted =
-      [&core, shard = shard_, end = end_,
+  auto on_compacted =
+      [&core, shard = shard_, replica_deadline = replica_deadline_,
        reply = std::get<Reply<CompactReport>>(std::move(reply_))](CompactReport report) mutable {
         constexpr std::chrono::seconds kMapTimeout{10};
         core.routing().Refresh(
-            std::min(end, core.clock().Now() + kMapTimeout),
+            std::min(replica_deadline, core.clock().Now() + kMapTimeout),
             [shard, report = std::move(report),
              reply = std::move(reply)](const StatusOr<cluster::ClusterMapPtr>& map) mutable {
               if (!map.ok())
@@ -142,7 +144,7 @@ void MarkOperation::Finish(Core& core, const std::vector<Part<MarkOperation>*>& 
       };
   CallAllReplicas<CompactReport>(
       core, part.shard->replicas, &cluster::WorkerApi::Compact, {part.Route(), read, mark},
-      std::min(end_, core.clock().Now() + kCompactRetryTime), std::move(compacted));
+      std::min(replica_deadline_, core.clock().Now() + kCompactRetryTime), std::move(on_compacted));
 }
 
 }  // namespace vectron::gateway

@@ -10,8 +10,8 @@
 
 namespace vectron::gateway {
 
-// Verifies or compacts every replica of a shard (see FanOut). The leader first appends a mark to
-// the Raft log, and each replica then does the work as of that mark.
+// Verifies or compacts every replica of a shard (see FanOut). The leader first appends a marker
+// entry (the "mark") to the Raft log, and each replica then does the work as of that log index.
 class MarkOperation : public OperationBase {
  public:
   using Input = ShardId;
@@ -22,9 +22,10 @@ class MarkOperation : public OperationBase {
   // The type of the reply selects verification or compaction.
   using AnyReply = std::variant<Reply<VerifyReport>, Reply<CompactReport>>;
 
-  // `options.deadline` applies to writing the mark, and `end` applies to the replicas' work.
-  MarkOperation(std::string collection, ShardId shard, Deadline end, RequestOptions options,
-                AnyReply reply);
+  // `options.deadline` applies to writing the mark, and `replica_deadline` applies to the replicas'
+  // work.
+  MarkOperation(std::string collection, ShardId shard, Deadline replica_deadline,
+                RequestOptions options, AnyReply reply);
 
   Status Validate(const cluster::CollectionInfo& info, const Limits& limits) const;
   void Begin(Core&, const CollectionView&) {}
@@ -40,7 +41,7 @@ class MarkOperation : public OperationBase {
 
  private:
   const ShardId shard_;
-  const Deadline end_;
+  const Deadline replica_deadline_;
   AnyReply reply_;
 };
 

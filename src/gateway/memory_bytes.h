@@ -61,7 +61,8 @@ inline size_t MemoryBytes(const Matrix& r) { return MemoryBytes(r.nearest); }
 inline size_t MemoryBytes(const GroupsReport::Group& group) { return MemoryBytes(group.hits); }
 inline size_t MemoryBytes(const GroupsReport& r) { return MemoryBytes(r.groups); }
 
-// Charges the report to `budget` for as long as it lives, replacing an earlier charge.
+// Counts the report's memory against `budget` for as long as the report lives, replacing an earlier
+// charge.
 template <typename Report>
 Status ChargeReport(std::shared_ptr<Budget> budget, Report* report) {
   report->memory = std::make_shared<MemoryCharge>(std::move(budget));

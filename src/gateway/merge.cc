@@ -14,7 +14,7 @@
 namespace vectron::gateway {
 namespace {
 
-size_t IndexOf(const ShardPointers& shards, const PointId& id) {
+size_t ShardIndexOf(const ShardPointers& shards, const PointId& id) {
   const uint64_t hash = id.RingHash();
   const auto it = std::partition_point(
       shards.begin(), shards.end(),
@@ -41,7 +41,7 @@ std::vector<std::vector<Item>> SplitItems(std::vector<Item> items, const ShardPo
   std::vector<size_t> positions(items.size());
   std::vector<size_t> counts(shards.size());
   for (size_t i = 0; i < items.size(); ++i) {
-    positions[i] = IndexOf(shards, IdOf(items[i]));
+    positions[i] = ShardIndexOf(shards, IdOf(items[i]));
     ++counts[positions[i]];
   }
   std::vector<std::vector<Item>> pieces(shards.size());
@@ -60,13 +60,14 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op
     return parts;
   }
   std::visit(
-      [&](auto& typed) {
-        auto pieces = SplitItems(std::exchange(ItemsOf(typed), {}), shards);
+      [&](auto& typed_op) {
+        auto pieces = SplitItems(std::exchange(ItemsOf(typed_op), {}), shards);
         for (size_t i = 0; i < shards.size(); ++i) {
           // An id set must be created or deleted on every shard.
-          constexpr bool kIsForAll = std::is_same_v<std::decay_t<decltype(typed)>, ChangeIdSet>;
-          if (pieces[i].empty() && !kIsForAll) continue;
-          auto piece = typed;  // Copies the operation's other fields.
+          constexpr bool kGoesToEveryShard =
+              std::is_same_v<std::decay_t<decltype(typed_op)>, ChangeIdSet>;
+          if (pieces[i].empty() && !kGoesToEveryShard) continue;
+          auto piece = typed_op;  // Copies the operation's other fields.
           ItemsOf(piece) = std::move(pieces[i]);
           parts.emplace_back(shards[i], std::move(piece));
         }
@@ -78,10 +79,10 @@ std::vector<std::pair<const cluster::ShardInfo*, WriteOp>> SplitWrite(WriteOp op
 WriteOp JoinWrite(std::vector<WriteOp> pieces) {
   WriteOp joined_op = std::move(pieces.front());
   std::visit(
-      [&]<typename Op>(Op& typed) {
+      [&]<typename Op>(Op& typed_op) {
         for (size_t i = 1; i < pieces.size(); ++i) {
           for (auto& item : ItemsOf(std::get<Op>(pieces[i])))
-            ItemsOf(typed).push_back(std::move(item));
+            ItemsOf(typed_op).push_back(std::move(item));
         }
       },
       joined_op);
@@ -105,10 +106,10 @@ std::vector<std::pair<const cluster::ShardInfo*, std::vector<PointId>>> SplitIds
 std::vector<PointId> IdsOf(const WriteOp& op) {
   std::vector<PointId> ids;
   std::visit(
-      [&](const auto& typed) {
+      [&](const auto& typed_op) {
         // The ids in an id set do not refer to points.
-        if constexpr (std::is_same_v<std::decay_t<decltype(typed)>, ChangeIdSet>) return;
-        for (const auto& item : ItemsOf(typed)) ids.push_back(IdOf(item));
+        if constexpr (std::is_same_v<std::decay_t<decltype(typed_op)>, ChangeIdSet>) return;
+        for (const auto& item : ItemsOf(typed_op)) ids.push_back(IdOf(item));
       },
       op);
   return DeduplicateIds(std::move(ids));
@@ -155,10 +156,10 @@ std::vector<Record> MergeOrdered(const std::vector<ScrollPage*>& pages, bool is_
     std::move(page->records.begin(), page->records.end(), std::back_inserter(merged));
   }
   const auto is_before = [is_descending](const Record& a, const Record& b) {
-    const OrderValue& one = a.order_value.value_or(OrderValue());
-    const OrderValue& other = b.order_value.value_or(OrderValue());
-    if (IsOrderedBefore(one, other)) return !is_descending;
-    if (IsOrderedBefore(other, one)) return is_descending;
+    const OrderValue& a_value = a.order_value.value_or(OrderValue());
+    const OrderValue& b_value = b.order_value.value_or(OrderValue());
+    if (IsOrderedBefore(a_value, b_value)) return !is_descending;
+    if (IsOrderedBefore(b_value, a_value)) return is_descending;
     return a.id < b.id;
   };
   const size_t result_count = std::min<size_t>(limit, merged.size());
@@ -179,10 +180,10 @@ ScrollPage MergePages(const std::vector<ScrollPage*>& pages, uint32_t limit) {
   }
   const auto is_before = [](const Record& a, const Record& b) { return a.id < b.id; };
   if (!ChargedSort(&merged.records, is_before)) return {};
-  const auto known_end = std::partition_point(
+  const auto complete_end = std::partition_point(
       merged.records.begin(), merged.records.end(),
       [&](const Record& record) { return !merged.next.has_value() || record.id < *merged.next; });
-  const size_t complete_count = static_cast<size_t>(known_end - merged.records.begin());
+  const size_t complete_count = static_cast<size_t>(complete_end - merged.records.begin());
   if (complete_count > limit) merged.next = merged.records[limit].id;
   merged.records.resize(std::min<size_t>(complete_count, limit));
   return merged;

@@ -12,8 +12,8 @@ namespace vectron::gateway {
 // interpret an error without these details as "nothing was changed".
 //
 // Keeps the reason of `cause`, starts the message with `progress`, and sets the details
-// "applied" = "partial" and "changed_count", the point changes known to be committed. An outer
-// step may wrap the result again; its count replaces the inner one.
+// "applied" = "partial" and "changed_count", the number of point changes known to be committed. An
+// outer step may wrap the result again; its count replaces the inner one.
 Status PartialWriteError(const Status& cause, std::string_view progress, uint64_t changed_count);
 
 }  // namespace vectron::gateway

@@ -15,7 +15,7 @@ std::vector<Record> Records(std::initializer_list<uint64_t> ids) {
   return records;
 }
 
-std::vector<uint64_t> NumbersOf(const ScrollPage& page) {
+std::vector<uint64_t> IdNumbersOf(const ScrollPage& page) {
   std::vector<uint64_t> numbers;
   for (const Record& record : page.records) numbers.push_back(record.id.number());
   return numbers;
@@ -23,10 +23,10 @@ std::vector<uint64_t> NumbersOf(const ScrollPage& page) {
 
 TEST(MergePagesTest, StopsAtSmallestNextId) {
   // The first shard's page ends before id 4, so its later ids are unknown.
-  ScrollPage cut{Records({1, 3}), PointId(uint64_t{4})};
+  ScrollPage truncated{Records({1, 3}), PointId(uint64_t{4})};
   ScrollPage full{Records({2, 5, 6}), std::nullopt};
-  const ScrollPage page = MergePages({&cut, &full}, 10);
-  EXPECT_EQ(NumbersOf(page), (std::vector<uint64_t>{1, 2, 3}));
+  const ScrollPage page = MergePages({&truncated, &full}, 10);
+  EXPECT_EQ(IdNumbersOf(page), (std::vector<uint64_t>{1, 2, 3}));
   EXPECT_EQ(page.next, PointId(uint64_t{4}));
 }
 
@@ -34,7 +34,7 @@ TEST(MergePagesTest, NextIsFirstIdBeyondLimit) {
   ScrollPage a{Records({1, 4}), PointId(uint64_t{9})};
   ScrollPage b{Records({2, 3}), PointId(uint64_t{8})};
   const ScrollPage page = MergePages({&a, &b}, 2);
-  EXPECT_EQ(NumbersOf(page), (std::vector<uint64_t>{1, 2}));
+  EXPECT_EQ(IdNumbersOf(page), (std::vector<uint64_t>{1, 2}));
   EXPECT_EQ(page.next, PointId(uint64_t{3}));
   ScrollPage last{Records({1}), std::nullopt};
   ScrollPage empty;
@@ -45,13 +45,13 @@ TEST(MergePagesTest, TruncatedPageContinuesAtFirstDroppedId) {
   ScrollPage page{Records({1, 2, 3}), PointId(uint64_t{9})};
   for (Record& record : page.records) record.payload = "12345";
   TruncatePage(15, &page);
-  EXPECT_EQ(NumbersOf(page), (std::vector<uint64_t>{1, 2, 3}));
+  EXPECT_EQ(IdNumbersOf(page), (std::vector<uint64_t>{1, 2, 3}));
   EXPECT_EQ(page.next, PointId(uint64_t{9}));
   TruncatePage(14, &page);
-  EXPECT_EQ(NumbersOf(page), (std::vector<uint64_t>{1, 2}));
+  EXPECT_EQ(IdNumbersOf(page), (std::vector<uint64_t>{1, 2}));
   EXPECT_EQ(page.next, PointId(uint64_t{3}));
   TruncatePage(1, &page);
-  EXPECT_EQ(NumbersOf(page), (std::vector<uint64_t>{1}));
+  EXPECT_EQ(IdNumbersOf(page), (std::vector<uint64_t>{1}));
   EXPECT_EQ(page.next, PointId(uint64_t{2}));
 }
 

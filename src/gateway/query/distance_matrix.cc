@@ -13,12 +13,12 @@ namespace vectron::gateway {
 namespace {
 
 // Runs one nearest neighbor query per sampled point, in consecutive batches.
-class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
+class MatrixExecutor : public std::enable_shared_from_this<MatrixExecutor> {
  public:
-  MatrixRows(Gateway* gateway, size_t batch_count_max, std::string collection, MatrixQuery request,
-             RequestOptions options, Callback<Matrix> done)
+  MatrixExecutor(Gateway* gateway, size_t batch_queries_max, std::string collection,
+                 MatrixQuery request, RequestOptions options, Callback<Matrix> done)
       : gateway_(gateway),
-        batch_count_max_(batch_count_max),
+        batch_queries_max_(batch_queries_max),
         collection_(std::move(collection)),
         request_(std::move(request)),
         options_(std::move(options)),
@@ -48,7 +48,7 @@ class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
 
   void SendBatch() {
     const size_t first = matrix_.nearest.size();
-    const size_t count = std::min({sample_.size() - first, batch_count_max_,
+    const size_t count = std::min({sample_.size() - first, batch_queries_max_,
                                    std::max<size_t>(kBatchFilterBytes / filter_.ByteSize(), 1)});
     if (Status charge_status = batch_memory_.Add(count * filter_.ByteSize()); !charge_status.ok())
       return done_(charge_status);
@@ -60,7 +60,7 @@ class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
           NearestQuery{.vector = QueryVector{std::move(vector.values), std::move(vector.indices)}};
       tree.vector_name = request_.vector_name;
       tree.filter = filter_;
-      // The point will find itself.
+      // Request one extra hit, because the results include the query point itself.
       tree.limit = static_cast<uint32_t>(std::min(size_t{request_.limit} + 1, sample_.size()));
       tree.params.set_exact(true);
     }
@@ -89,7 +89,7 @@ class MatrixRows : public std::enable_shared_from_this<MatrixRows> {
   }
 
   Gateway* const gateway_;
-  const size_t batch_count_max_;
+  const size_t batch_queries_max_;
   const std::string collection_;
   const MatrixQuery request_;
   const RequestOptions options_;
@@ -113,11 +113,11 @@ void RunMatrix(Gateway* gateway, const Limits& limits, const std::string& collec
   trees.push_back(std::move(sample));
   const Select select{.vectors = true, .vector_names = {request.vector_name}};
   gateway->Query(collection, std::move(trees), select, options,
-                 [gateway, count_max = limits.batch_queries_max, collection, request, options,
-                  done = std::move(done)](StatusOr<SearchReport> report) mutable {
+                 [gateway, batch_queries_max = limits.batch_queries_max, collection, request,
+                  options, done = std::move(done)](StatusOr<SearchReport> report) mutable {
                    if (!report.ok()) return done(report.status());
-                   std::make_shared<MatrixRows>(gateway, count_max, collection, request,
-                                                std::move(options), std::move(done))
+                   std::make_shared<MatrixExecutor>(gateway, batch_queries_max, collection, request,
+                                                    std::move(options), std::move(done))
                        ->Start(*std::move(report));
                  });
 }

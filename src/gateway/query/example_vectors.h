@@ -16,13 +16,14 @@ void Normalize(std::span<float> vector);
 
 // Returns a similarity where larger is better. As in ExampleScoring, distances are negated, and L2
 // distances are also squared. For multivectors, it is the sum over the vectors of `a` of the best
-// similarity in `b`. Both must fit `config` and, for cosine, consist of unit vectors. The result is
-// meaningless once this thread's budget has run out.
+// similarity in `b`. Both must match `config` and, for cosine, consist of unit vectors. The result
+// is meaningless once this thread's budget has run out.
 float Similarity(const VectorConfig& config, const QueryVector& a, const QueryVector& b);
 
-// Sum returns the weighted sum of the vectors. It fails with INVALID_ARGUMENT if their dimensions
-// differ or sparse and dense vectors are mixed.
 using WeightedVectors = std::vector<std::pair<QueryVector, float>>;
+
+// Returns the weighted sum of the vectors. Fails with INVALID_ARGUMENT if their dimensions differ
+// or sparse and dense vectors are mixed.
 StatusOr<QueryVector> Sum(const WeightedVectors& terms);
 
 // Multiplies each query value by the inverse document frequency of its index, ln(1 + (N - n + 0.5)

@@ -60,7 +60,7 @@ Status CheckDecay(const Expression& term) {
       fmt::format("the midpoint of a decay is {}, it must be between 0 and 1", term.midpoint));
 }
 
-double Apply(Op op, double value) {
+double ApplyUnary(Op op, double value) {
   switch (op) {
     case Op::kNegation:
       return -value;
@@ -89,9 +89,10 @@ struct FormulaScorer::ScoringInput {
   const std::vector<const float*>& scores;
 };
 
-Select InputsOf(const Expression& formula) {
+Select PayloadFieldsOf(const Expression& formula) {
   std::vector<PayloadPath> paths;
-  // Whole top-level fields, so that every condition sees the structure that is stored.
+  // Select whole top-level fields, so that conditions are evaluated on the payload structure as it
+  // is stored.
   const auto add = [&paths](const PayloadPath& path) {
     if (!path.steps.empty()) paths.push_back({{path.steps.front()}});
   };
@@ -106,14 +107,14 @@ Select InputsOf(const Expression& formula) {
                    });
   Select inputs = SelectPaths(std::move(paths));
   for (const Expression& operand : formula.operands)
-    inputs = UnionOf(std::move(inputs), InputsOf(operand));
+    inputs = UnionOf(std::move(inputs), PayloadFieldsOf(operand));
   return inputs;
 }
 
 StatusOr<FormulaScorer> FormulaScorer::Make(const FormulaQuery& query, size_t prefetch_count) {
   FormulaScorer scorer(query);
   VECTRON_RETURN_IF_ERROR(scorer.Check(query.formula, 1, prefetch_count));
-  VECTRON_RETURN_IF_ERROR(scorer.ReadDefaults());
+  VECTRON_RETURN_IF_ERROR(scorer.ParseDefaults());
   scorer.parser_ = std::make_unique<PayloadParser>();
   return scorer;
 }
@@ -168,7 +169,7 @@ Status FormulaScorer::Check(const Expression& term, size_t depth, size_t prefetc
   return OkStatus();
 }
 
-Status FormulaScorer::ReadDefaults() {
+Status FormulaScorer::ParseDefaults() {
   std::string object = "{";
   for (const auto& [name, value] : query_.defaults) {
     if (object.size() > 1) object.push_back(',');
@@ -195,7 +196,7 @@ StatusOr<float> FormulaScorer::Score(const Record& record,
 }
 
 StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const ScoringInput& input) const {
-  // Any term may search the defaults.
+  // The cost includes a linear search of the defaults, which any term may need.
   VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kLookup + query_.defaults.size() * work::kStep));
   switch (term.op) {
     case Op::kConstant:
@@ -218,17 +219,17 @@ StatusOr<double> FormulaScorer::Evaluate(const Expression& term, const ScoringIn
       return EvaluateField(term, input);
     case Op::kSum:
     case Op::kProduct:
-      return EvaluateList(term, input);
+      return EvaluateSumOrProduct(term, input);
     case Op::kQuotient:
     case Op::kPower:
-      return EvaluateQuotient(term, input);
+      return EvaluateQuotientOrPower(term, input);
     case Op::kLinearDecay:
     case Op::kExponentialDecay:
     case Op::kGaussDecay:
       return EvaluateDecay(term, input);
     default: {
       VECTRON_ASSIGN_OR_RETURN(const double value, Evaluate(term.operands[0], input));
-      const double result = Apply(term.op, value);
+      const double result = ApplyUnary(term.op, value);
       if (std::isfinite(result)) return result;
       return InvalidArgument(
           fmt::format("the root, exponential or logarithm of {} is not finite", value));
@@ -275,8 +276,8 @@ StatusOr<double> FormulaScorer::EvaluateField(const Expression& term,
   return InvalidArgument(fmt::format("field '{}' is not a {}", term.path.ToString(), expected));
 }
 
-StatusOr<double> FormulaScorer::EvaluateList(const Expression& term,
-                                             const ScoringInput& input) const {
+StatusOr<double> FormulaScorer::EvaluateSumOrProduct(const Expression& term,
+                                                     const ScoringInput& input) const {
   const bool is_product = term.op == Op::kProduct;
   double result = is_product ? 1 : 0;
   for (const Expression& operand : term.operands) {
@@ -288,8 +289,8 @@ StatusOr<double> FormulaScorer::EvaluateList(const Expression& term,
   return result;
 }
 
-StatusOr<double> FormulaScorer::EvaluateQuotient(const Expression& term,
-                                                 const ScoringInput& input) const {
+StatusOr<double> FormulaScorer::EvaluateQuotientOrPower(const Expression& term,
+                                                        const ScoringInput& input) const {
   VECTRON_ASSIGN_OR_RETURN(const double left, Evaluate(term.operands[0], input));
   const bool is_power = term.op == Op::kPower;
   if (!is_power && left == 0) return 0;

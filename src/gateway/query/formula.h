@@ -20,7 +20,7 @@ inline constexpr size_t kFormulaDepthMax = 64;
 std::string ScoreName(uint32_t prefetch);
 
 // Returns the payload fields that the formula reads.
-Select InputsOf(const Expression& formula);
+Select PayloadFieldsOf(const Expression& formula);
 
 // Evaluates a formula for the hits of the prefetches. Not thread-safe.
 class FormulaScorer {
@@ -40,12 +40,12 @@ class FormulaScorer {
   explicit FormulaScorer(const FormulaQuery& query) : query_(query) {}
 
   Status Check(const Expression& term, size_t depth, size_t prefetch_count);
-  Status ReadDefaults();
+  Status ParseDefaults();
 
   StatusOr<double> Evaluate(const Expression& term, const ScoringInput& input) const;
   StatusOr<double> EvaluateField(const Expression& term, const ScoringInput& input) const;
-  StatusOr<double> EvaluateList(const Expression& term, const ScoringInput& input) const;
-  StatusOr<double> EvaluateQuotient(const Expression& term, const ScoringInput& input) const;
+  StatusOr<double> EvaluateSumOrProduct(const Expression& term, const ScoringInput& input) const;
+  StatusOr<double> EvaluateQuotientOrPower(const Expression& term, const ScoringInput& input) const;
   StatusOr<double> EvaluateDecay(const Expression& term, const ScoringInput& input) const;
   // Returns the single non-null value at `path`, or the default.
   StatusOr<PayloadValue> ValueAt(const PayloadPath& path, const ScoringInput& input) const;

@@ -17,15 +17,18 @@ namespace {
 
 using Ranking = GroupCollector::Ranking;
 
-// Enough for the candidates of most queries to be grouped in one round.
+// The minimum number of hits in the first round of a query with fixed candidates. It lets most such
+// queries finish in one round.
 constexpr uint32_t kFirstCandidateCount = 128;
-// Later rounds can exclude the groups that are full, so larger rounds would read more than needed.
+// The maximum number of hits per round. Larger rounds would read more than needed, because later
+// rounds can exclude the groups that are full.
 constexpr uint32_t kRoundHitsMax = 16'384;
-// Bounds the scan of a field whose values, such as floating-point numbers, cannot be grouped.
+// The maximum number of rounds that add no point to any group. Bounds the scan of a field whose
+// values, such as floating-point numbers, cannot be grouped.
 constexpr int kEmptyRoundsMax = 12;
 
-// Whether the query ranks a limited set of candidates. Another filter would change that set and the
-// fused scores, so later rounds read more of the same ranking instead of excluding full groups.
+// Whether the query ranks a limited set of candidates. Adding a filter would change that set and
+// the fused scores, so later rounds read more of the same ranking instead of excluding full groups.
 bool HasFixedCandidates(const QueryTree& tree) {
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   return !tree.prefetches.empty() ||
@@ -37,7 +40,7 @@ Ranking RankingOf(const QueryTree& tree, const CollectionConfig& config) {
   if (IsFusionOrRescore(tree)) return Ranking::kLargerFirst;
   const auto* nearest = std::get_if<NearestQuery>(&tree.query);
   const bool is_ranked = ComparesVectors(tree) && (nearest == nullptr || !nearest->mmr.has_value());
-  if (!is_ranked) return Ranking::kAsFound;
+  if (!is_ranked) return Ranking::kInsertionOrder;
   const auto* recommend = std::get_if<RecommendQuery>(&tree.query);
   const bool uses_metric_score =
       nearest != nullptr ||
@@ -82,14 +85,14 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
                  .group_size = query_.group_size,
                  .budget = options_.budget};
     groups_.emplace(grouping_);
-    hit_count_ = SaturatingProduct(tree.limit, query_.group_size, kRoundHitsMax);
-    if (HasFixedCandidates(tree)) hit_count_ = std::max(hit_count_, kFirstCandidateCount);
+    round_limit_ = SaturatingProduct(tree.limit, query_.group_size, kRoundHitsMax);
+    if (HasFixedCandidates(tree)) round_limit_ = std::max(round_limit_, kFirstCandidateCount);
     Search();
   }
 
   void Search() {
     QueryTree tree = query_.query;
-    tree.limit = hit_count_;
+    tree.limit = round_limit_;
     if (!HasFixedCandidates(tree)) tree.filter = AllOf({tree.filter, groups_->NextFilter()});
     Select select = UnionOf(select_, SelectPaths({query_.group_by}));
     std::vector<QueryTree> trees;
@@ -104,18 +107,20 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
   void OnHits(SearchReport found) {
     const std::vector<ScoredRecord>& hits = found.results.front();
     MergeSessionToken(found.token, &report_.token);
-    const bool is_fixed = HasFixedCandidates(query_.query);
-    if (is_fixed) groups_.emplace(grouping_);  // These hits supersede those of the last round.
+    const bool has_fixed_candidates = HasFixedCandidates(query_.query);
+    if (has_fixed_candidates)
+      groups_.emplace(grouping_);  // These hits supersede those of the last round.
     const size_t grouped_count = groups_->point_count();
     const Status status = RunWithBudget(options_.budget.get(), [&] { return groups_->Add(hits); });
     if (!status.ok()) return reply_(status);
     report_.explanations.insert(report_.explanations.end(), found.explanations.begin(),
                                 found.explanations.end());
-    if (groups_->is_complete() || hits.size() < hit_count_) return Finish();
+    if (groups_->is_complete() || hits.size() < round_limit_) return Finish();
     if (groups_->point_count() == grouped_count && ++empty_rounds_ == kEmptyRoundsMax) {
       return Finish();
     }
-    hit_count_ = SaturatingProduct(hit_count_, 2, is_fixed ? UINT32_MAX : kRoundHitsMax);
+    round_limit_ =
+        SaturatingProduct(round_limit_, 2, has_fixed_candidates ? UINT32_MAX : kRoundHitsMax);
     Search();
   }
 
@@ -136,7 +141,7 @@ class GroupExecutor : public std::enable_shared_from_this<GroupExecutor> {
   Callback<GroupsReport> reply_;
   GroupCollector::Options grouping_;
   std::optional<GroupCollector> groups_;
-  uint32_t hit_count_ = 0;  // The limit of the next round.
+  uint32_t round_limit_ = 0;  // The number of hits to request in the next round.
   int empty_rounds_ = 0;
   GroupsReport report_;
 };

@@ -13,8 +13,9 @@ struct GroupsWithLookup {
   ReportMemory memory;      // That of the last step that ran.
 };
 
-// Runs a grouped query. If `lookup` is set, then reads those parts of the groups' points from
-// `query.lookup_collection`. Both steps see the same metadata. `gateway` must outlive the call.
+// Runs a grouped query. If `lookup` is set, it then treats each group's value as a point id and
+// reads the selected fields of that point from `query.lookup_collection`. Both steps see the same
+// metadata. `gateway` must outlive the call.
 void QueryGroupsWithLookup(Gateway* gateway, std::string collection, GroupQuery query,
                            Select select, std::optional<Select> lookup, RequestOptions options,
                            Callback<GroupsWithLookup> done);

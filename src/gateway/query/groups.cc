@@ -64,7 +64,7 @@ Status GroupCollector::Add(const std::vector<ScoredRecord>& hits) {
 }
 
 bool GroupCollector::is_complete() const {
-  return has_enough() &&
+  return has_enough_groups() &&
          std::all_of(
              groups_.begin(), groups_.begin() + static_cast<ptrdiff_t>(options_.group_count),
              [this](const Group& group) { return group.hits.size() == options_.group_size; });
@@ -75,32 +75,32 @@ FilterRef GroupCollector::NextFilter() const {
   std::vector<FilterRef> filters = {WithField(path)};
   if (!seen_.empty()) filters.push_back(WithoutIds({seen_.begin(), seen_.end()}));
   std::vector<FilterValue> group_values;
-  for (size_t i = 0; i < (has_enough() ? best_count() : groups_.size()); ++i) {
+  for (size_t i = 0; i < (has_enough_groups() ? result_group_count() : groups_.size()); ++i) {
     const bool is_full = groups_[i].hits.size() == options_.group_size;
-    if (is_full != has_enough()) group_values.push_back(groups_[i].value);
+    if (is_full != has_enough_groups()) group_values.push_back(groups_[i].value);
   }
   if (!group_values.empty()) {
-    filters.push_back(has_enough() ? WithValueIn(path, group_values)
-                                   : WithValueNotIn(path, group_values));
+    filters.push_back(has_enough_groups() ? WithValueIn(path, group_values)
+                                          : WithValueNotIn(path, group_values));
   }
   return AllOf(filters);
 }
 
-StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool has_payload,
+StatusOr<std::vector<GroupsReport::Group>> GroupCollector::Take(bool with_payload,
                                                                 size_t bytes_max) {
   const auto is_better = [this](size_t a, size_t b) {
-    if (options_.ranking == Ranking::kAsFound) return false;
+    if (options_.ranking == Ranking::kInsertionOrder) return false;
     const float score = hits_[a].score;
     const float other = hits_[b].score;
     return options_.ranking == Ranking::kSmallerFirst ? score < other : score > other;
   };
-  groups_.resize(best_count());
+  groups_.resize(result_group_count());
   // A later round may find better hits than an earlier one.
   for (Group& group : groups_) std::stable_sort(group.hits.begin(), group.hits.end(), is_better);
   std::stable_sort(groups_.begin(), groups_.end(), [&](const Group& a, const Group& b) {
     return is_better(a.hits.front(), b.hits.front());
   });
-  if (!has_payload) {
+  if (!with_payload) {
     for (ScoredRecord& hit : hits_) hit.record.payload.clear();
   }
   size_t bytes = 0;

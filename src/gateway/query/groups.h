@@ -19,12 +19,12 @@ namespace vectron::gateway {
 class GroupCollector {
  public:
   // How to order hits that were added in different rounds.
-  enum class Ranking { kAsFound, kSmallerFirst, kLargerFirst };
+  enum class Ranking { kInsertionOrder, kSmallerFirst, kLargerFirst };
 
   struct Options {
     PayloadPath path;
     bool merges_uuids = false;  // All notations of a UUID form one group.
-    Ranking ranking = Ranking::kAsFound;
+    Ranking ranking = Ranking::kInsertionOrder;
     size_t group_count = 0;
     size_t group_size = 0;
     std::shared_ptr<Budget> budget = nullptr;  // Charged for the groups and their hits.
@@ -36,9 +36,9 @@ class GroupCollector {
   // payload is not valid JSON, and the budget's errors.
   Status Add(const std::vector<ScoredRecord>& hits);
 
-  // has_enough() is true once the requested number of groups exists. is_complete() also requires
-  // the best groups to be full.
-  bool has_enough() const { return groups_.size() >= options_.group_count; }
+  // has_enough_groups() is true once the requested number of groups exists. is_complete() also
+  // requires that many of the best groups to be full.
+  bool has_enough_groups() const { return groups_.size() >= options_.group_count; }
   bool is_complete() const;
   // The number of points that are in a group.
   size_t point_count() const { return hits_.size(); }
@@ -47,8 +47,8 @@ class GroupCollector {
   FilterRef NextFilter() const;
 
   // Returns the best groups. A point is copied into each of its groups, with its payload only if
-  // `has_payload`. Returns RESPONSE_TOO_LARGE if the total exceeds `bytes_max`.
-  StatusOr<std::vector<GroupsReport::Group>> Take(bool has_payload, size_t bytes_max);
+  // `with_payload`. Returns RESPONSE_TOO_LARGE if the total exceeds `bytes_max`.
+  StatusOr<std::vector<GroupsReport::Group>> Take(bool with_payload, size_t bytes_max);
 
  private:
   struct Group {
@@ -59,7 +59,7 @@ class GroupCollector {
   // Adds the last element of hits_ to the group for `value`. Returns false if the group is full or
   // the value cannot be grouped.
   bool AddToGroup(PayloadValue value);
-  size_t best_count() const { return std::min(options_.group_count, groups_.size()); }
+  size_t result_group_count() const { return std::min(options_.group_count, groups_.size()); }
 
   const Options options_;
   std::vector<ScoredRecord> hits_;  // Each point once, even if it is in several groups.

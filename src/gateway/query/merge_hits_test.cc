@@ -44,9 +44,9 @@ TEST(FusionTest, RrfSumsReciprocalRanksAndBreaksTiesById) {
 TEST(FusionTest, DbsfNormalizesScoresByDistribution) {
   const FusionQuery query{.kind = FusionQuery::Kind::kDbsf};
   // These scores are distances, so smaller is better.
-  const RankedHits far{{Hit(1, 10), Hit(2, 20), Hit(3, 30)}, true};
-  const RankedHits near{{Hit(2, 0.3), Hit(1, 0.2), Hit(3, 0.1)}};
-  const auto fused = Fuse(query, {far, near});
+  const RankedHits distances{{Hit(1, 10), Hit(2, 20), Hit(3, 30)}, true};
+  const RankedHits similarities{{Hit(2, 0.3), Hit(1, 0.2), Hit(3, 0.1)}};
+  const auto fused = Fuse(query, {distances, similarities});
   EXPECT_EQ(IdsOf(fused), (Ids{1, 2, 3}));
   EXPECT_NEAR(fused[0].score, 0.5 + 1.0 / 6 + 0.5, 1e-6);
   EXPECT_NEAR(fused[2].score, 1 - 2.0 / 6, 1e-6);

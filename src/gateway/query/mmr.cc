@@ -41,7 +41,7 @@ std::vector<Candidate> CandidatesOf(const std::vector<ScoredRecord>& hits,
     }
     const bool is_distance = IsBetterScore(config.metric, 0, 1);
     candidate.relevance = is_distance ? -hits[i].score : hits[i].score;
-    // Squared, as in Similarity.
+    // Square L2 distances to match the scale of Similarity().
     if (config.metric == Metric::kL2) candidate.relevance *= hits[i].score;
   }
   return candidates;

@@ -135,7 +135,7 @@ Status QueryExecutor::PlanNode(QueryNode* node) {
   }
   if (auto* formula = std::get_if<FormulaQuery>(&node->tree->query)) {
     AddTextIndexOptions(payload_schema_, &formula->formula);
-    node->formula_inputs = InputsOf(formula->formula);
+    node->formula_inputs = PayloadFieldsOf(formula->formula);
   }
   if (!ComparesVectors(tree)) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config, FindVectorConfig(config_, tree.vector_name));
