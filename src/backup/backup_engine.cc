@@ -55,7 +55,7 @@ Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
     for (const BackupFile& file : files) info.total_bytes += file.size_bytes;
   });
   const auto advance = [job](uint64_t, std::string_view chunk) {
-    return job->Advance(chunk.size());
+    return job->AddProgress(chunk.size());
   };
   Status corruption;
   size_t corrupt_count = 0;
@@ -73,8 +73,8 @@ Status VerifyBackup(const std::string& name, Repository* repository, Job* job) {
 
 // The job's outcome is already determined, so a failure here is only a warning.
 void CollectGarbageAfterJob(Job* job, Repository* repository) {
-  if (!job->Check().ok()) return;  // The periodic garbage collection will clean up.
-  const Status gc_status = repository->CollectGarbage([job] { return job->Check(); });
+  if (!job->CheckCancelled().ok()) return;  // The periodic garbage collection will clean up.
+  const Status gc_status = repository->CollectGarbage([job] { return job->CheckCancelled(); });
   if (!gc_status.ok()) job->Warn("cannot delete unused files: " + std::string(gc_status.message()));
 }
 

@@ -39,7 +39,7 @@ TransferRetries::TransferRetries(const Clock* clock, const Job* job)
     : clock_(*clock), job_(*job), end_(clock->Now() + kTransferRetryWindow) {}
 
 Status TransferRetries::PauseOrFail(const Status& last_error) const {
-  return clock_.Now() >= end_ ? last_error : job_.Pause(kTransferRetryDelay);
+  return clock_.Now() >= end_ ? last_error : job_.Sleep(kTransferRetryDelay);
 }
 
 ShardTransfer::ShardTransfer(const ClusterAccess* cluster, Job* job, NodeId node, ShardId shard)

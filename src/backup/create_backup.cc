@@ -25,7 +25,7 @@ class ExportedFile final : public ByteSource {
       VECTRON_ASSIGN_OR_RETURN(chunk_, transfer_.Read(file_.path, offset_));
       used_bytes_ = 0;
       offset_ += chunk_.size();
-      VECTRON_RETURN_IF_ERROR(job_.Advance(chunk_.size()));
+      VECTRON_RETURN_IF_ERROR(job_.AddProgress(chunk_.size()));
     }
     const size_t count = chunk_.copy(buffer.data(), buffer.size(), used_bytes_);
     used_bytes_ += count;
@@ -108,7 +108,7 @@ Status UploadShard(const ShardExport& exported, Repository::Writer* writer, Job*
   });
   for (const BackupFile& file : files) {
     if (writer->Has(file)) {
-      VECTRON_RETURN_IF_ERROR(job->Advance(file.size_bytes));
+      VECTRON_RETURN_IF_ERROR(job->AddProgress(file.size_bytes));
       job->Update([&](JobInfo& info) { info.reused_bytes += file.size_bytes; });
       continue;
     }
@@ -173,7 +173,7 @@ Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
   job->SetPhase("locking the target");
   VECTRON_ASSIGN_OR_RETURN(
       const std::unique_ptr<Repository::Writer> writer,
-      repository->BeginWrite(options.backup.name, [job] { return job->Check(); }));
+      repository->BeginWrite(options.backup.name, [job] { return job->CheckCancelled(); }));
   for (const auto& entry : selected) {
     const std::string& name = entry.first;
     StatusOr<CollectionBackup> backup = BackUpCollection(cluster, *entry.second, writer.get(), job);
@@ -189,11 +189,11 @@ Status CreateBackup(const CreateOptions& options, const ClusterAccess& cluster,
   if (options.compute_archive_hash) {
     job->SetPhase("computing the checksum");
     const auto open = [repository](const BackupFile& file) { return repository->OpenFile(file); };
-    const auto check = [job] { return job->Check(); };
+    const auto check = [job] { return job->CheckCancelled(); };
     VECTRON_ASSIGN_OR_RETURN(manifest.archive_sha256, HashArchive(manifest, open, check));
   }
   job->SetPhase("writing the manifest");
-  VECTRON_RETURN_IF_ERROR(job->Check());
+  VECTRON_RETURN_IF_ERROR(job->CheckCancelled());
   return writer->Commit(manifest);
 }
 

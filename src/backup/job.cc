@@ -26,19 +26,19 @@ void Job::Warn(std::string warning) {
   if (info_.warnings.size() < kWarningCountMax) info_.warnings.push_back(std::move(warning));
 }
 
-Status Job::Advance(uint64_t bytes) {
+Status Job::AddProgress(uint64_t bytes) {
   MutexLock lock(mutex_);
   info_.done_bytes += bytes;
-  return Check();
+  return CheckCancelled();
 }
 
-Status Job::Check() const {
+Status Job::CheckCancelled() const {
   return cancelled_ ? MakeError(Reason::kCancelled, "the job was cancelled") : OkStatus();
 }
 
-Status Job::Pause(Duration delay) const {
+Status Job::Sleep(Duration delay) const {
   SleepUntil(SystemClock().Now() + delay);
-  return Check();
+  return CheckCancelled();
 }
 
 }  // namespace vectron::backup

@@ -28,29 +28,29 @@ class Job : public std::enable_shared_from_this<Job> {
   void SetPhase(std::string phase);
   // Logs the warning and adds it to the job's state.
   void Warn(std::string warning);
-  // Adds to done_bytes, and then returns Check().
-  Status Advance(uint64_t bytes);
+  // Adds to done_bytes, and then returns CheckCancelled().
+  Status AddProgress(uint64_t bytes);
 
   void Cancel() { cancelled_ = true; }
   // Returns the cancellation flag, to pass to calls made through Await. Await keeps the job alive
   // until the call completes.
   const std::atomic<bool>* cancelled() const { return &cancelled_; }
   // Returns CANCELLED once the job is cancelled.
-  Status Check() const;
-  // Sleeps, and then returns Check(). For short polling delays.
-  Status Pause(Duration delay) const;
+  Status CheckCancelled() const;
+  // Sleeps, and then returns CheckCancelled(). For short polling delays.
+  Status Sleep(Duration delay) const;
 
   // Like SyncCall, but abandons the call if the job is cancelled. `call` must have a deadline.
   template <typename T, typename Call>
   StatusOr<T> Await(Call&& call) {
-    VECTRON_RETURN_IF_ERROR(Check());
+    VECTRON_RETURN_IF_ERROR(CheckCancelled());
     const auto promise = std::make_shared<std::promise<StatusOr<T>>>();
     std::future<StatusOr<T>> future = promise->get_future();
     call(Callback<T>([self = shared_from_this(), promise](StatusOr<T> result) {
       promise->set_value(std::move(result));
     }));
     while (future.wait_for(std::chrono::milliseconds(50)) != std::future_status::ready) {
-      VECTRON_RETURN_IF_ERROR(Check());
+      VECTRON_RETURN_IF_ERROR(CheckCancelled());
     }
     return future.get();
   }

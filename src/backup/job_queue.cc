@@ -80,7 +80,7 @@ void JobQueue::Run(Job* job, const std::function<Status(Job*)>& run) {
     info.phase = "starting";
     info.started_at_ms = clock_.WallTimeMs();
   });
-  Status status = job->Check();
+  Status status = job->CheckCancelled();
   if (status.ok()) status = run(job);
   if (ReasonOf(status) == Reason::kCancelled) {
     MutexLock lock(mutex_);

@@ -47,7 +47,7 @@ class ObjectStore {
   virtual StatusOr<std::vector<ObjectInfo>> List(const std::string& prefix) = 0;
   // Succeeds if the object does not exist.
   virtual Status Delete(const std::string& key) = 0;
-  // Removes what interrupted Puts under `prefix` left behind, such as temporary files or multipart
+  // Removes the leftovers of interrupted Puts under `prefix`, such as temporary files or multipart
   // uploads. The caller guarantees that no Put under `prefix` is in progress.
   virtual Status DeleteIncomplete(const std::string& prefix) = 0;
 };

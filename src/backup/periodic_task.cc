@@ -6,7 +6,7 @@ namespace vectron::backup {
 
 PeriodicTask::PeriodicTask(const std::string& name, Duration period, std::function<void()> task)
     : thread_(name, ThreadPriority::kNormal, [this, period, task = std::move(task)] {
-        while (Pause(period)) task();
+        while (WaitForNextRun(period)) task();
       }) {}
 
 PeriodicTask::~PeriodicTask() {
@@ -18,7 +18,7 @@ PeriodicTask::~PeriodicTask() {
   thread_.Join();
 }
 
-bool PeriodicTask::Pause(Duration period) {
+bool PeriodicTask::WaitForNextRun(Duration period) {
   MutexLock lock(mutex_);
   // A spurious wakeup only makes the task run early.
   if (!stopping_) wake_.WaitFor(mutex_, period);

@@ -9,7 +9,8 @@
 
 namespace vectron::backup {
 
-// Runs a task that may block on a thread of its own, with a pause of `period` before each run.
+// Runs a task repeatedly on a dedicated thread, waiting `period` before each run. The task may
+// block.
 class PeriodicTask {
  public:
   PeriodicTask(const std::string& name, Duration period, std::function<void()> task);
@@ -17,8 +18,8 @@ class PeriodicTask {
   ~PeriodicTask();
 
  private:
-  // Returns false if the task should stop.
-  bool Pause(Duration period);
+  // Waits for `period`. Returns false if the task should stop.
+  bool WaitForNextRun(Duration period);
 
   Mutex mutex_;
   CondVar wake_;

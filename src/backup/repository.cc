@@ -22,14 +22,14 @@ constexpr char kCorruptFolder[] = "corrupt/";
 constexpr std::chrono::milliseconds kLockRetryDelay{250};
 constexpr std::chrono::minutes kLockWaitMax{15};
 
-// Whether the error is about a manifest's contents rather than about reaching it.
+// Whether the manifest was fetched but could not be decoded, as opposed to an I/O error.
 bool IsUnreadable(const Status& status) {
   return ReasonOf(status) == Reason::kCorruption || ReasonOf(status) == Reason::kIncompatibleFormat;
 }
 
 }  // namespace
 
-// Verifies a stored file, and marks it if it is corrupt.
+// Verifies a stored file while reading it, and writes a corrupt/<sha256> marker on a mismatch.
 class Repository::FileReader final : public ByteSource {
  public:
   FileReader(Repository* repository, const BackupFile& file, std::unique_ptr<ByteSource> object)
@@ -63,30 +63,31 @@ Repository::Writer::~Writer() {
 }
 
 bool Repository::Writer::Has(const BackupFile& file) const {
-  const auto stored = sizes_.find(file.sha256);
-  return stored != sizes_.end() && stored->second == file.size_bytes &&
-         !corrupt_.contains(file.sha256);
+  const auto stored = stored_sizes_.find(file.sha256);
+  return stored != stored_sizes_.end() && stored->second == file.size_bytes &&
+         !corrupt_hashes_.contains(file.sha256);
 }
 
 Status Repository::Writer::Add(const BackupFile& file, ByteSource* source) {
-  VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(lock_->Check()));
+  VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(lock_->CheckLease()));
   VerifyingSource verified(file, source);
-  // A store need not read an empty object, so verify it here. It may replace a shared file.
+  // Put may never read an empty source, so verify the hash here. Otherwise an empty object could
+  // overwrite a file that other backups share.
   if (file.size_bytes == 0) VECTRON_RETURN_IF_ERROR(ReadAll(&verified, 0).status());
   has_uncommitted_files_ = true;
   ObjectStore& store = *repository_.store_;
   VECTRON_RETURN_IF_ERROR(
       Annotate(store.Put(kFilesFolder + file.sha256, file.size_bytes, &verified),
                fmt::format("copying {} to backup target '{}'", file.path, repository_.target_)));
-  sizes_[file.sha256] = file.size_bytes;
-  if (corrupt_.erase(file.sha256) == 0) return OkStatus();
+  stored_sizes_[file.sha256] = file.size_bytes;
+  if (corrupt_hashes_.erase(file.sha256) == 0) return OkStatus();
   return repository_.AnnotateWithTarget(store.Delete(kCorruptFolder + file.sha256));
 }
 
 Status Repository::Writer::Commit(const Manifest& manifest) {
-  // If the store's clock jumped or this machine was suspended, a garbage collection may have
-  // treated the lock as expired while this process still considers it valid.
-  VECTRON_ASSIGN_OR_RETURN(sizes_, repository_.ListFolder(kFilesFolder));
+  // List the files again. If the store's clock jumped or this machine was suspended, a garbage
+  // collection may have treated the lock as expired while this process still considers it valid.
+  VECTRON_ASSIGN_OR_RETURN(stored_sizes_, repository_.ListFolder(kFilesFolder));
   for (const BackupFile& file : DistinctFiles(manifest)) {
     if (Has(file)) continue;
     return Corruption(fmt::format("the backup lacks file {} ({})", file.sha256, file.path));
@@ -94,14 +95,14 @@ Status Repository::Writer::Commit(const Manifest& manifest) {
   std::string bytes = EncodeManifest(manifest);
   // Never report a backup as complete that a restore would reject.
   VECTRON_RETURN_IF_ERROR(DecodeManifest(bytes).status());
-  VECTRON_RETURN_IF_ERROR(repository_.CheckUnused(name_));
-  VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(lock_->Check()));
+  VECTRON_RETURN_IF_ERROR(repository_.CheckNameUnused(name_));
+  VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(lock_->CheckLease()));
   const size_t size_bytes = bytes.size();
   StringSource source(std::move(bytes));
   VECTRON_RETURN_IF_ERROR(repository_.AnnotateWithTarget(
       repository_.store_->Put(kManifestsFolder + name_, size_bytes, &source)));
   // If the lease expired during the Put, a garbage collection may have missed the manifest.
-  if (const Status held = lock_->Check(); !held.ok()) {
+  if (const Status held = lock_->CheckLease(); !held.ok()) {
     repository_.Delete(name_).IgnoreError();
     return repository_.AnnotateWithTarget(held);
   }
@@ -170,7 +171,7 @@ StatusOr<std::unique_ptr<ByteSource>> Repository::OpenFile(const BackupFile& fil
 
 StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
     const std::string& name, const CancellationCheck& check) {
-  VECTRON_RETURN_IF_ERROR(CheckUnused(name));
+  VECTRON_RETURN_IF_ERROR(CheckNameUnused(name));
   for (const Deadline deadline = clock_.Now() + kLockWaitMax; clock_.Now() < deadline;) {
     auto lock = TargetLock::TryAcquire(store_.get(), TargetLock::Mode::kShared, &clock_, lease_);
     if (!lock.ok()) return AnnotateWithTarget(lock.status());
@@ -181,9 +182,9 @@ StatusOr<std::unique_ptr<Repository::Writer>> Repository::BeginWrite(
     }
     // No file is deleted while the lock is held, so the listing stays valid.
     std::unique_ptr<Writer> writer(new Writer(this, name, *std::move(lock)));
-    VECTRON_ASSIGN_OR_RETURN(writer->sizes_, ListFolder(kFilesFolder));
+    VECTRON_ASSIGN_OR_RETURN(writer->stored_sizes_, ListFolder(kFilesFolder));
     VECTRON_ASSIGN_OR_RETURN(const auto corrupt, ListFolder(kCorruptFolder));
-    for (const auto& [hash, size_bytes] : corrupt) writer->corrupt_.insert(hash);
+    for (const auto& [hash, size_bytes] : corrupt) writer->corrupt_hashes_.insert(hash);
     return writer;
   }
   return AnnotateWithTarget(
@@ -249,18 +250,18 @@ Status Repository::DeleteUnusedFiles(const TargetLock& lock, const CancellationC
       // The folder might also hold unrelated files.
       if (!IsSha256Hex(hash) || used.contains(hash)) continue;
       VECTRON_RETURN_IF_ERROR(check());
-      VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.Check()));
+      VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.CheckLease()));
       VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->Delete(folder + hash)));
     }
   }
   for (const char* folder : {kFilesFolder, kManifestsFolder}) {
-    VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.Check()));
+    VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(lock.CheckLease()));
     VECTRON_RETURN_IF_ERROR(AnnotateWithTarget(store_->DeleteIncomplete(folder)));
   }
   return OkStatus();
 }
 
-Status Repository::CheckUnused(const std::string& name) {
+Status Repository::CheckNameUnused(const std::string& name) {
   VECTRON_ASSIGN_OR_RETURN(const bool exists, Exists(name));
   if (!exists) return OkStatus();
   return MakeError(Reason::kBackupExists,

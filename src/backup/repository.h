@@ -18,7 +18,7 @@
 
 namespace vectron::backup {
 
-// Called during long work, which stops if it returns an error.
+// Called periodically by long operations. Returning an error cancels the operation.
 using CancellationCheck = std::function<Status()>;
 
 // The backups in one target (ADR 61). Its objects are:
@@ -52,8 +52,8 @@ class Repository {
     Repository& repository_;
     const std::string name_;
     const std::unique_ptr<TargetLock> lock_;
-    std::map<std::string, uint64_t> sizes_;  // Of the stored files, by hash.
-    std::set<std::string> corrupt_;
+    std::map<std::string, uint64_t> stored_sizes_;  // Sizes of the stored files, by hash.
+    std::set<std::string> corrupt_hashes_;
     bool has_uncommitted_files_ = false;
   };
 
@@ -88,11 +88,11 @@ class Repository {
  private:
   class FileReader;
 
-  Status CheckUnused(const std::string& name);
+  Status CheckNameUnused(const std::string& name);
   StatusOr<bool> Exists(const std::string& name);
   // Returns the sizes of a folder's objects, by name without the folder.
   StatusOr<std::map<std::string, uint64_t>> ListFolder(const std::string& folder);
-  // Stores an empty object. Logs a failure and returns false.
+  // Stores an empty object. On failure, logs a warning and returns false.
   bool PutMarker(const std::string& key);
   Status DeleteUnusedFiles(const TargetLock& lock, const CancellationCheck& check);
   // Adds the target's name to an error.
@@ -103,7 +103,8 @@ class Repository {
   const std::unique_ptr<ObjectStore> store_;
   const Clock& clock_;
   const Duration lease_;
-  // Stands in for a garbage marker that a full or unreachable target did not accept.
+  // Set if a garbage marker could not be written, for example to a full or unreachable target.
+  // CollectGarbage retries the write.
   std::atomic<bool> has_unmarked_garbage_{false};
 };
 

@@ -22,11 +22,11 @@ namespace {
 constexpr size_t kReshardBatchPointsMax = 1000;
 constexpr size_t kReshardBatchBytesMax = 4 << 20;
 constexpr size_t kReshardBatchIdsMax = 5000;
-// Workers reject writes while their indexing is behind.
-constexpr std::chrono::minutes kOverloadedMax{10};
-constexpr std::chrono::milliseconds kOverloadedDelay{100};
+// Retry window and delay for OVERLOADED, which workers return while their indexing lags.
+constexpr std::chrono::minutes kOverloadRetryWindow{10};
+constexpr std::chrono::milliseconds kOverloadRetryDelay{100};
 
-// Writes the contents of one snapshot after another to a collection.
+// Writes the points and id sets of shard snapshots to a collection, one snapshot at a time.
 class SnapshotLoader {
  public:
   SnapshotLoader(std::string name, const ClusterAccess* cluster, Job* job)
@@ -46,7 +46,7 @@ class SnapshotLoader {
       loaded_count += count;
       batch_bytes = 0;
       VECTRON_RETURN_IF_ERROR(Write(UpsertPoints{std::exchange(batch, {})}));
-      return job_.Advance(count * progress_per_point);
+      return job_.AddProgress(count * progress_per_point);
     };
     VECTRON_RETURN_IF_ERROR(store.ForEachPoint([&](Point point) {
       batch_bytes += point.payload.size();
@@ -57,7 +57,7 @@ class SnapshotLoader {
     }));
     VECTRON_RETURN_IF_ERROR(flush());
     VECTRON_RETURN_IF_ERROR(source.CheckPointCount(loaded_count));
-    return job_.Advance(source.size_bytes() - loaded_count * progress_per_point);
+    return job_.AddProgress(source.size_bytes() - loaded_count * progress_per_point);
   }
 
   Status LoadIdSets(const shard::SnapshotStore& store) {
@@ -82,10 +82,11 @@ class SnapshotLoader {
   }
 
  private:
-  // Repeats only writes with a known outcome. An attempt that is still in flight could otherwise
-  // overwrite a client's write after the collection is published.
+  // Retries on OVERLOADED, but only if the outcome of the failed attempt is known. An attempt that
+  // is still in flight could otherwise overwrite a client's write after the collection is
+  // published.
   Status Write(const WriteOp& op) {
-    const Deadline retry_until = cluster_.clock->Now() + kOverloadedMax;
+    const Deadline retry_until = cluster_.clock->Now() + kOverloadRetryWindow;
     while (true) {
       const auto report = job_.Await<gateway::WriteReport>(
           [&](auto done) { cluster_.gateway->Write(name_, op, {}, std::move(done)); });
@@ -93,7 +94,7 @@ class SnapshotLoader {
       const bool may_retry =
           ReasonOf(status) == Reason::kOverloaded && (!report.ok() || report->unknown.empty());
       if (!may_retry || cluster_.clock->Now() >= retry_until) return status;
-      VECTRON_RETURN_IF_ERROR(job_.Pause(kOverloadedDelay));
+      VECTRON_RETURN_IF_ERROR(job_.Sleep(kOverloadRetryDelay));
     }
   }
 
@@ -116,7 +117,7 @@ Status DownloadStore(const ShardBackup& shard, const ClusterAccess& cluster, Rep
     VECTRON_ASSIGN_OR_RETURN(const storage::File copy, storage::File::OpenForWriting(path));
     VECTRON_RETURN_IF_ERROR(
         ForEachChunk(source.get(), [&](uint64_t offset, std::string_view chunk) -> Status {
-          VECTRON_RETURN_IF_ERROR(job->Check());
+          VECTRON_RETURN_IF_ERROR(job->CheckCancelled());
           return copy.WriteAt(offset, chunk);
         }));
   }
@@ -135,11 +136,11 @@ Status LoadAllShards(const CollectionBackup& backup, const std::string& name,
   SnapshotLoader loader(name, &cluster, job);
   for (size_t i = 0; i < backup.shards.size(); ++i) {
     const ShardBackup& source = backup.shards[i];
-    const std::string part =
+    const std::string shard_label =
         fmt::format("shard {} of {} of '{}'", i + 1, backup.shards.size(), config.name);
-    job->SetPhase("downloading " + part);
+    job->SetPhase("downloading " + shard_label);
     VECTRON_RETURN_IF_ERROR(DownloadStore(source, cluster, repository, job));
-    job->SetPhase("writing the points of " + part);
+    job->SetPhase("writing the points of " + shard_label);
     VECTRON_ASSIGN_OR_RETURN(
         const std::unique_ptr<shard::SnapshotStore> store,
         shard::SnapshotStore::Open(cluster.scratch_dir, {config.vectors, source.range}, resources));

@@ -15,14 +15,16 @@
 namespace vectron::backup {
 namespace {
 
-// Each staging collection has a thread that renews its lease by changing the cluster map.
+// Limits the batch size, because each staging collection needs a thread and periodic cluster map
+// updates to renew its lease.
 constexpr size_t kStagedCollectionsMax = 32;
 
 // The target configuration for restoring one collection.
 struct RestorePlan {
   const CollectionBackup* source = nullptr;
   CollectionConfig config;
-  size_t member_count = 0;  // How many of the replicas the cluster has workers for.
+  // Replicas per shard to wait for. Below the replication factor if there are too few workers.
+  size_t member_count = 0;
 };
 
 // Detects name conflicts early, which would otherwise only fail the final Publish.
@@ -72,7 +74,7 @@ Status ImportShard(const ShardBackup& source, const cluster::ShardInfo& shard,
     VECTRON_RETURN_IF_ERROR(
         ForEachChunk(bytes.get(), [&](uint64_t offset, std::string_view chunk) -> Status {
           VECTRON_RETURN_IF_ERROR(transfer.Write(file.path, offset, chunk));
-          return job->Advance(chunk.size());
+          return job->AddProgress(chunk.size());
         }));
   }
   VECTRON_ASSIGN_OR_RETURN(const uint64_t point_count, transfer.Import());
@@ -89,7 +91,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& 
   const std::string& name = plan.config.name;
   const bool keeps_shards = plan.config.shard_count == source.shards.size();
   CollectionConfig initial = plan.config;
-  // The other replicas then get the files from the first one, as Raft snapshots.
+  // Import the files into a single replica. The others are added later and receive Raft snapshots.
   if (keeps_shards) initial.replication_factor = 1;
   job->SetPhase(fmt::format("creating the shards of '{}'", name));
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<StagingCollection> staging,
@@ -111,8 +113,8 @@ StatusOr<std::unique_ptr<StagingCollection>> StageCollection(const RestorePlan& 
   return staging;
 }
 
-void WarnOfDifferences(const RestorePlan& plan, const RestoreOptions& options,
-                       const ClusterAccess& cluster, Job* job) {
+void WarnAboutDifferences(const RestorePlan& plan, const RestoreOptions& options,
+                          const ClusterAccess& cluster, Job* job) {
   const std::string& name = plan.config.name;
   const uint32_t original_factor = plan.source->settings.config.replication_factor;
   if (options.replication_factor == 0 && plan.config.replication_factor < original_factor) {
@@ -139,13 +141,13 @@ void WarnOfDifferences(const RestorePlan& plan, const RestoreOptions& options,
 Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& options,
                     const ClusterAccess& cluster, Duration lease, Repository* repository,
                     Job* job) {
-  const auto in_collection = [](const Status& status, const RestorePlan& plan) {
+  const auto annotate_with_collection = [](const Status& status, const RestorePlan& plan) {
     return Annotate(status, fmt::format("collection '{}'", plan.config.name));
   };
   std::vector<std::unique_ptr<StagingCollection>> staged;
   for (const RestorePlan& plan : plans) {
     auto staging = StageCollection(plan, cluster, lease, repository, job);
-    if (!staging.ok()) return in_collection(staging.status(), plan);
+    if (!staging.ok()) return annotate_with_collection(staging.status(), plan);
     staged.push_back(*std::move(staging));
   }
   for (size_t i = 0; i < plans.size(); ++i) {
@@ -155,10 +157,10 @@ Status RestoreBatch(std::span<const RestorePlan> plans, const RestoreOptions& op
                                                  .attributes = plan.source->settings.attributes,
                                                  .aliases = plan.source->aliases,
                                                  .replace = options.replace});
-    if (!published.ok()) return in_collection(published, plan);
+    if (!published.ok()) return annotate_with_collection(published, plan);
     staged[i].reset();
     job->Update([&](JobInfo& info) { info.collections.push_back(plan.config.name); });
-    WarnOfDifferences(plan, options, cluster, job);
+    WarnAboutDifferences(plan, options, cluster, job);
   }
   return OkStatus();
 }

@@ -104,7 +104,7 @@ class S3Client {
                                          response.status, code.empty() ? "" : ", ", code));
   }
 
-  Status Malformed(const S3Request& request) const {
+  Status MalformedResponseError(const S3Request& request) const {
     return MakeError(Reason::kUnavailable,
                      fmt::format("{}: the response is not valid for S3", Describe(request)));
   }
@@ -176,7 +176,7 @@ class S3ObjectSource final : public ByteSource {
       const std::string& range = response.headers["content-range"];
       if (response.body.empty() || !range.starts_with(fmt::format("bytes {}-", fetched_bytes_)) ||
           !absl::SimpleAtoi(range.substr(range.find('/') + 1), &size_bytes_)) {
-        return client_->Malformed(request);
+        return client_->MalformedResponseError(request);
       }
     }
     etag_ = response.headers["etag"];
@@ -193,7 +193,7 @@ class S3ObjectSource final : public ByteSource {
   uint64_t size_bytes_ = 0;
   uint64_t fetched_bytes_ = 0;
   std::string part_;
-  std::string_view unread_;  // The end of part_.
+  std::string_view unread_;  // The unread suffix of part_.
 };
 
 Status ReadS3Part(ByteSource* source, uint64_t size_bytes, std::string* part) {
@@ -225,7 +225,7 @@ class S3Store final : public ObjectStore {
     const S3Request begin{.method = "POST", .key = full_key, .query = {{"uploads", ""}}};
     VECTRON_ASSIGN_OR_RETURN(const S3Response response, client_.Call(begin));
     const std::string upload_id = response.root().child_value("UploadId");
-    if (upload_id.empty()) return client_.Malformed(begin);
+    if (upload_id.empty()) return client_.MalformedResponseError(begin);
     Status status = UploadParts(full_key, upload_id, size_bytes, source);
     // If this fails too, DeleteIncomplete removes the parts later.
     if (!status.ok()) AbortUpload(full_key, upload_id).IgnoreError();
@@ -247,14 +247,14 @@ class S3Store final : public ObjectStore {
       // An unreadable listing must not be mistaken for an empty one, or files in use would be
       // deleted.
       const pugi::xml_node page = response.xml.child("ListBucketResult");
-      if (!page) return client_.Malformed(request);
+      if (!page) return client_.MalformedResponseError(request);
       for (const pugi::xml_node object : page.children("Contents")) {
         const std::string key = object.child_value("Key");
         if (!IsOwnKey(key, prefix)) continue;
         absl::Time modified_at;
         if (!absl::ParseTime(absl::RFC3339_full, object.child_value("LastModified"), &modified_at,
                              nullptr)) {
-          return client_.Malformed(request);
+          return client_.MalformedResponseError(request);
         }
         objects.push_back({.key = key.substr(client_.prefix().size()),
                            .size_bytes = object.child("Size").text().as_ullong(),
@@ -263,7 +263,7 @@ class S3Store final : public ObjectStore {
       if (!page.child("IsTruncated").text().as_bool()) return objects;
       const std::string token = page.child_value("NextContinuationToken");
       if (token.empty() || std::exchange(request.query["continuation-token"], token) == token) {
-        return client_.Malformed(request);
+        return client_.MalformedResponseError(request);
       }
     }
   }
@@ -318,8 +318,9 @@ class S3Store final : public ObjectStore {
     const S3Request complete{
         .method = "POST", .key = key, .query = {{"uploadId", upload_id}}, .body = body};
     VECTRON_ASSIGN_OR_RETURN(const S3Response response, client_.Call(complete));
-    return response.xml.child("CompleteMultipartUploadResult") ? OkStatus()
-                                                               : client_.Malformed(complete);
+    return response.xml.child("CompleteMultipartUploadResult")
+               ? OkStatus()
+               : client_.MalformedResponseError(complete);
   }
 
   Status AbortUpload(const std::string& key, const std::string& upload_id) {
@@ -336,13 +337,14 @@ class S3Store final : public ObjectStore {
   S3Client client_;
 };
 
-// Secrets that come from files often end with a newline.
-std::string AwsVariable(const char* name) {
+// Returns the environment variable, or "" if it is unset. Strips whitespace, because secrets that
+// come from files often end with a newline.
+std::string ReadAwsEnv(const char* name) {
   const char* value = std::getenv(name);
   return value == nullptr ? "" : std::string(absl::StripAsciiWhitespace(value));
 }
 
-// Returns the URL of the bucket. Other services and bucket names with dots use path-style
+// Returns the URL of the bucket. Custom endpoints and bucket names with dots use path-style
 // addresses, which need no wildcard DNS name or certificate.
 StatusOr<std::string> S3BucketUrl(std::string endpoint, const std::string& region,
                                   const std::string& bucket) {
@@ -386,9 +388,9 @@ StatusOr<S3Config> ParseS3Url(std::string_view url) {
     }
   }
 
-  std::map<std::string, std::string> parameters = {{"endpoint", AwsVariable("AWS_ENDPOINT_URL")},
-                                                   {"region", AwsVariable("AWS_REGION")},
-                                                   {"ca_cert", AwsVariable("AWS_CA_BUNDLE")}};
+  std::map<std::string, std::string> parameters = {{"endpoint", ReadAwsEnv("AWS_ENDPOINT_URL")},
+                                                   {"region", ReadAwsEnv("AWS_REGION")},
+                                                   {"ca_cert", ReadAwsEnv("AWS_CA_BUNDLE")}};
   for (const auto text : absl::StrSplit(path_and_query.second, '&', absl::SkipEmpty())) {
     const std::pair<std::string, std::string> given = absl::StrSplit(text, absl::MaxSplits('=', 1));
     if (!parameters.contains(given.first)) {
@@ -409,9 +411,9 @@ StatusOr<S3Config> ParseS3Url(std::string_view url) {
 
 StatusOr<std::unique_ptr<ObjectStore>> OpenS3Store(std::string_view url) {
   VECTRON_ASSIGN_OR_RETURN(S3Config config, ParseS3Url(url));
-  config.http.aws.access_key_id = AwsVariable("AWS_ACCESS_KEY_ID");
-  config.http.aws.secret_access_key = AwsVariable("AWS_SECRET_ACCESS_KEY");
-  config.session_token = AwsVariable("AWS_SESSION_TOKEN");
+  config.http.aws.access_key_id = ReadAwsEnv("AWS_ACCESS_KEY_ID");
+  config.http.aws.secret_access_key = ReadAwsEnv("AWS_SECRET_ACCESS_KEY");
+  config.session_token = ReadAwsEnv("AWS_SESSION_TOKEN");
   if (config.http.aws.access_key_id.empty() || config.http.aws.secret_access_key.empty()) {
     return InvalidArgument(
         "an S3 target needs the environment variables AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");

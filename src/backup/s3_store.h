@@ -16,8 +16,8 @@ namespace vectron::backup {
 // then to Amazon S3, us-east-1 and the system's certificates. The credentials come from
 // AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and, optionally, AWS_SESSION_TOKEN.
 //
-// Objects move in parts, and each part is retried separately. A transfer holds one part in memory:
-// 16 MiB, or 1/10,000 of the object if that is more.
+// Objects are transferred in parts, and each part is retried separately. A transfer holds one part
+// in memory: 16 MiB, or 1/10,000 of the object if that is more.
 //
 // Returns INVALID_ARGUMENT if the URL is malformed or there are no credentials. No error contains
 // credentials.

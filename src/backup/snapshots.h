@@ -16,7 +16,7 @@ namespace vectron::backup {
 struct SnapshotInfo {
   std::string name;
   int64_t created_at_ms = 0;
-  uint64_t size_bytes = 0;  // Of its archive.
+  uint64_t size_bytes = 0;  // The size of its archive.
   std::string checksum;     // The SHA-256 of its archive, in hex. Empty if it was not recorded.
 };
 
@@ -28,7 +28,7 @@ BackupRef NewSnapshotRef(const Clock& clock, std::string_view suffix);
 StatusOr<JobInfo> CreateSnapshot(BackupService* backups, std::string collection, const Clock& clock,
                                  Callback<JobInfo> done);
 
-// These block on the target. `collection` must not be an alias.
+// The next three functions block on the target. `collection` must not be an alias.
 StatusOr<SnapshotInfo> DescribeSnapshot(BackupService* backups, const BackupRef& ref);
 StatusOr<std::vector<SnapshotInfo>> ListSnapshots(BackupService* backups,
                                                   const std::string& collection);

@@ -16,14 +16,14 @@ namespace {
 
 constexpr std::chrono::milliseconds kReplicationPollPeriod{200};
 // A replica or worker that is down for longer than this fails the restore.
-constexpr std::chrono::seconds kUnhealthyMax{15};
-// The time in which at least one replica must finish joining.
-constexpr std::chrono::hours kReplicationStallMax{1};
-// Changes are idempotent, so they are repeated if their outcome is unknown.
+constexpr std::chrono::seconds kUnhealthyTimeout{15};
+// The restore fails if no replica finishes joining for this long.
+constexpr std::chrono::hours kReplicationStallTimeout{1};
+// Cluster changes are idempotent, so they are retried if their outcome is unknown.
 constexpr int kChangeAttemptsMax = 3;
 
-// Returns the number of members that the collection's shards still lack, or UNAVAILABLE if they
-// cannot get them in the cluster's present state.
+// Returns how many more replicas must join for every shard of the collection to have `member_count`
+// members. Returns UNAVAILABLE if a replica is down or too few workers are alive.
 StatusOr<size_t> CountMissingMembers(const cluster::ClusterStatus& status, const std::string& name,
                                      size_t member_count) {
   size_t missing_count = 0;
@@ -78,7 +78,7 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const Clu
                                          std::move(done));
   }));
   staging->renewal_.emplace("restore-lease", lease / 6, [self = staging.get()] {
-    const Status renewed = self->Renew();
+    const Status renewed = self->RenewLease();
     if (!renewed.ok()) VECTRON_LOG_DEBUG("backup: renewing a lease: {}", renewed.ToString());
   });
   return staging;
@@ -87,21 +87,21 @@ StatusOr<std::unique_ptr<StagingCollection>> StagingCollection::Create(const Clu
 StagingCollection::~StagingCollection() {
   renewal_.reset();
   if (is_published_) return;
-  // If this fails, the lease expires.
+  // If this fails, a StagingReaper drops the collection after the lease expires.
   cluster_.placement->DropCollection(name_, cluster_.CallDeadline(), [](const auto&) {});
 }
 
-Status StagingCollection::Renew() {
+Status StagingCollection::RenewLease() {
   VECTRON_ASSIGN_OR_RETURN(const cluster::ClusterMapPtr map, cluster_.ReadMap(&job_));
   const auto found = map->collections.find(name_);
   if (found == map->collections.end()) return CollectionNotFound(name_);
   const cluster::CollectionSettings from{found->second.config, found->second.attributes};
   cluster::CollectionSettings to = from;
   to.attributes.metadata = fmt::format("{{\"renewed_at_version\":{}}}", map->version);
-  return Change(cluster::ChangeSettings{from, std::move(to)});
+  return ApplyChange(cluster::ChangeSettings{from, std::move(to)});
 }
 
-Status StagingCollection::Change(const cluster::ClusterChange& change) {
+Status StagingCollection::ApplyChange(const cluster::ClusterChange& change) {
   for (int attempt = 1;; ++attempt) {
     const StatusOr<uint64_t> version = job_.Await<uint64_t>([&](auto done) {
       cluster_.placement->ChangeCluster(change, cluster_.CallDeadline(), std::move(done));
@@ -113,13 +113,13 @@ Status StagingCollection::Change(const cluster::ClusterChange& change) {
 
 Status StagingCollection::SetPayloadIndexes(const PayloadSchema& schema) {
   for (const auto& [field, index] : schema) {
-    VECTRON_RETURN_IF_ERROR(Change(cluster::SetPayloadIndex{name_, field, index}));
+    VECTRON_RETURN_IF_ERROR(ApplyChange(cluster::SetPayloadIndex{name_, field, index}));
   }
   return OkStatus();
 }
 
 Status StagingCollection::Replicate(uint32_t replication_factor, size_t member_count) {
-  VECTRON_RETURN_IF_ERROR(Change(cluster::SetReplicationFactor{name_, replication_factor}));
+  VECTRON_RETURN_IF_ERROR(ApplyChange(cluster::SetReplicationFactor{name_, replication_factor}));
   TimePoint healthy_at = cluster_.clock->Now();
   TimePoint progressed_at = healthy_at;
   size_t fewest_missing = SIZE_MAX;
@@ -136,17 +136,17 @@ Status StagingCollection::Replicate(uint32_t replication_factor, size_t member_c
       if (*missing < fewest_missing) progressed_at = now;
       fewest_missing = std::min(fewest_missing, *missing);
     }
-    if (now > healthy_at + kUnhealthyMax) return missing.status();
-    if (now > progressed_at + kReplicationStallMax) {
+    if (now > healthy_at + kUnhealthyTimeout) return missing.status();
+    if (now > progressed_at + kReplicationStallTimeout) {
       return MakeError(Reason::kUnavailable,
                        "no replica was added for an hour: check the workers' free disk and memory");
     }
-    VECTRON_RETURN_IF_ERROR(job_.Pause(kReplicationPollPeriod));
+    VECTRON_RETURN_IF_ERROR(job_.Sleep(kReplicationPollPeriod));
   }
 }
 
 Status StagingCollection::Publish(cluster::PublishCollection change) {
-  VECTRON_RETURN_IF_ERROR(job_.Check());
+  VECTRON_RETURN_IF_ERROR(job_.CheckCancelled());
   change.staging_name = name_;
   change.id = info_.id;
   Status unknown;
@@ -161,7 +161,7 @@ Status StagingCollection::Publish(cluster::PublishCollection change) {
     // A later failure does not prove that an earlier attempt had no effect.
     if (IsOutcomeUnknown(version.status())) unknown = version.status();
     if (unknown.ok()) return version.status();
-    if (!job_.Check().ok()) break;
+    if (!job_.CheckCancelled().ok()) break;
   }
   return Annotate(unknown, "the collection may or may not have been restored");
 }
@@ -178,7 +178,7 @@ void StagingReaper::Run() {
     Observation& seen = observed_.try_emplace(name, current).first->second;
     if (seen.metadata != current.metadata) seen = current;
     if (now < seen.since + lease_) continue;
-    // The cached map may be stale, so confirm it first.
+    // The cached map may be stale, so confirm the expiry with a fresh map before dropping.
     cluster_.placement->GetMap(
         cluster_.CallDeadline(),
         [placement = cluster_.placement, deadline = cluster_.CallDeadline(), expired = name,

@@ -37,8 +37,8 @@ class StagingCollection {
 
  private:
   StagingCollection(const ClusterAccess* cluster, Job* job);
-  Status Change(const cluster::ClusterChange& change);
-  Status Renew();
+  Status ApplyChange(const cluster::ClusterChange& change);
+  Status RenewLease();
 
   const ClusterAccess& cluster_;
   Job& job_;
@@ -55,7 +55,7 @@ class StagingReaper {
   // `cluster` must outlive the reaper.
   StagingReaper(const ClusterAccess* cluster, Duration lease) : cluster_(*cluster), lease_(lease) {}
 
-  // Call several times per lease. Does not block.
+  // Call several times per lease duration. Does not block.
   void Run();
 
  private:

@@ -45,19 +45,19 @@ TargetLock::~TargetLock() {
   if (is_written_) store_.Delete(key_).IgnoreError();
 }
 
-Status TargetLock::Check() const {
+Status TargetLock::CheckLease() const {
   MutexLock lock(mutex_);
-  // The margin is for the request that the caller is about to make.
+  // Reserve a quarter of the lease as a safety margin for the caller's next store request.
   if (clock_.Now() < renewed_at_ + lease_ * 3 / 4) return OkStatus();
   return MakeError(Reason::kUnavailable, "the lock on the target could not be renewed in time");
 }
 
 Status TargetLock::Renew() {
-  VECTRON_RETURN_IF_ERROR(Check());
+  VECTRON_RETURN_IF_ERROR(CheckLease());
   const TimePoint begin = clock_.Now();
   StringSource empty("");
   VECTRON_RETURN_IF_ERROR(store_.Put(key_, 0, &empty));
-  VECTRON_RETURN_IF_ERROR(Check());
+  VECTRON_RETURN_IF_ERROR(CheckLease());
   MutexLock lock(mutex_);
   renewed_at_ = begin;
   return OkStatus();

@@ -36,8 +36,8 @@ class TargetLock {
   // Releases the lock. If that fails, the lease expires.
   ~TargetLock();
 
-  // Returns UNAVAILABLE, from then on, if the lease was not renewed in time.
-  Status Check() const;
+  // Returns UNAVAILABLE if the lease was not renewed in time. The failure is permanent.
+  Status CheckLease() const;
 
   // The expired locks and garbage markers that existed when this lock was acquired.
   const std::vector<std::string>& stale_keys() const { return stale_keys_; }
@@ -52,7 +52,7 @@ class TargetLock {
   const Clock& clock_;
   const Duration lease_;
   const std::string key_;
-  // These two are constant once the lock is acquired.
+  // is_written_ and stale_keys_ are constant once the lock is acquired.
   bool is_written_ = false;
   std::vector<std::string> stale_keys_;
   mutable Mutex mutex_;
