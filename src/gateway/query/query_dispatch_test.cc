@@ -26,7 +26,7 @@ constexpr uint64_t kPointCount = 60;
 
 // Returns a point with a unit vector, an L2 vector, a sparse vector whose higher indices are rarer,
 // and a payload.
-Point MakeRichPoint(uint64_t id) {
+Point MakeQueryTestPoint(uint64_t id) {
   const float angle = static_cast<float>(id * 37 % 60) / 30 * 3.1416F;
   Point point{.id = PointId(id),
               .vectors = {{.name = "", .values = {std::cos(angle), std::sin(angle)}},
@@ -81,7 +81,7 @@ class QueryExecutionTest : public GatewayFixture {
                               .idf_weighting = true});
     Create(config);
     UpsertPoints op;
-    for (uint64_t id = 1; id <= kPointCount; ++id) op.points.push_back(MakeRichPoint(id));
+    for (uint64_t id = 1; id <= kPointCount; ++id) op.points.push_back(MakeQueryTestPoint(id));
     ASSERT_TRUE(Write(std::move(op)).ok());
   }
 
@@ -106,7 +106,7 @@ class QueryExecutionTest : public GatewayFixture {
 };
 
 // Returns one query of each kind.
-std::vector<QueryTree> AllKinds() {
+std::vector<QueryTree> AllQueryKinds() {
   std::vector<QueryTree> trees;
   const QueryTree dense = Nearest({1, 0.2F}, 20);
   const QueryTree words = NearestSparse({2, 3, 5}, 20);
@@ -146,14 +146,14 @@ TEST_F(QueryExecutionTest, ResultsDoNotDependOnShardCount) {
   std::vector<std::string> summaries;
   for (const uint32_t shard_count : {1, 4, 16}) {
     CreateWithPoints(shard_count);
-    const auto report = Query(AllKinds(), {.payload = true});
+    const auto report = Query(AllQueryKinds(), {.payload = true});
     ASSERT_TRUE(report.ok()) << report.status();
     std::string summary;
     for (size_t i = 0; i < report->results.size(); ++i) {
       EXPECT_FALSE(report->results[i].empty()) << i;
       summary += fmt::format("\n{}:", i);
       for (const ScoredRecord& hit : report->results[i]) {
-        EXPECT_EQ(hit.record.payload, MakeRichPoint(hit.record.id.number()).payload);
+        EXPECT_EQ(hit.record.payload, MakeQueryTestPoint(hit.record.id.number()).payload);
         EXPECT_TRUE(hit.record.vectors.empty());
         summary += fmt::format(" {}={}", hit.record.id.number(), hit.score);
       }

@@ -31,12 +31,12 @@ namespace {
 constexpr size_t kOverfetchMax = 64;
 // The maximum number of reads in flight for one request. More would fill the workers' queues and
 // keep running after the budget is spent.
-constexpr size_t kStageCallsMax = 16;
+constexpr size_t kCallsPerStageMax = 16;
 
 bool IsDistance(Metric metric) { return IsBetterScore(metric, 0, 1); }
 
 // Removes the payload and vectors that only intermediate stages needed.
-void Trim(const Select& select, Record* record) {
+void RemoveUnselectedFields(const Select& select, Record* record) {
   if (!select.payload) record->payload.clear();
   if (!select.vectors) return record->vectors.clear();
   if (select.vector_names.empty()) return;
@@ -82,7 +82,7 @@ uint32_t CandidateCount(const QueryTree& tree) {
 
 // Calls visit(indices, values) for all vectors of a search.
 template <typename Visit>
-void VisitSparse(SearchQuery* search, const Visit& visit) {
+void VisitSparseVectors(SearchQuery* search, const Visit& visit) {
   visit(search->indices, &search->vector);
   if (!search->examples.has_value()) return;
   for (auto* examples : {&search->examples->positives, &search->examples->negatives}) {
@@ -135,7 +135,7 @@ Status QueryExecutor::PlanNode(QueryNode* node) {
   }
   if (auto* formula = std::get_if<FormulaQuery>(&node->tree->query)) {
     AddTextIndexOptions(payload_schema_, &formula->formula);
-    node->formula_inputs = PayloadFieldsOf(formula->formula);
+    node->formula_fields = PayloadFieldsOf(formula->formula);
   }
   if (!ComparesVectors(tree)) return OkStatus();
   VECTRON_ASSIGN_OR_RETURN(const VectorConfig* config, FindVectorConfig(config_, tree.vector_name));
@@ -147,9 +147,10 @@ Status QueryExecutor::PlanNode(QueryNode* node) {
   }
   IdfCall& call = IdfCallFor(*node);
   call.nodes.push_back(node);
-  VisitSparse(&*node->search, [&](const std::vector<uint32_t>& indices, std::vector<float>*) {
-    call.indices.insert(call.indices.end(), indices.begin(), indices.end());
-  });
+  VisitSparseVectors(&*node->search,
+                     [&](const std::vector<uint32_t>& indices, std::vector<float>*) {
+                       call.indices.insert(call.indices.end(), indices.begin(), indices.end());
+                     });
   return OkStatus();
 }
 
@@ -170,8 +171,8 @@ void QueryExecutor::ComputeIdfWeights() {
     if (!status.ok()) return self->Fail(Annotate(status, "computing document frequencies"));
     for (const IdfCall& call : self->idf_calls_) {
       for (QueryNode* node : call.nodes) {
-        VisitSparse(&*node->search, [&](const auto& indices, std::vector<float>* values) {
-          // The search reports a length mismatch later.
+        VisitSparseVectors(&*node->search, [&](const auto& indices, std::vector<float>* values) {
+          // If the lengths differ, skip the vector. Search validation rejects it later.
           if (indices.size() == values->size()) {
             ApplyIdfWeights(call.report.result, indices, values);
           }
@@ -201,19 +202,19 @@ Status QueryExecutor::PlanStage() {
   scrolls_.clear();
   stage_memory_.Release();
   for (const auto& node : nodes_) {
-    if (searches_.size() + scrolls_.size() == kStageCallsMax) break;
+    if (searches_.size() + scrolls_.size() == kCallsPerStageMax) break;
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(work::kStep));
     const bool is_ready =
         !node->is_done && std::all_of(node->prefetches.begin(), node->prefetches.end(),
                                       [](const QueryNode* prefetch) { return prefetch->is_done; });
-    const Status status = is_ready ? Advance(node.get()) : OkStatus();
+    const Status status = is_ready ? ScheduleNode(node.get()) : OkStatus();
     if (!status.ok()) return AnnotateWithQueryPath(status, *node, trees_.size());
   }
   return OkStatus();
 }
 
-Status QueryExecutor::Advance(QueryNode* node) {
-  if (IsFusionOrRescore(*node->tree)) return Merge(node);
+Status QueryExecutor::ScheduleNode(QueryNode* node) {
+  if (IsFusionOrRescore(*node->tree)) return FuseOrRescore(node);
   const bool is_empty =
       !node->prefetches.empty() &&
       std::all_of(node->prefetches.begin(), node->prefetches.end(),
@@ -230,11 +231,11 @@ Status QueryExecutor::Advance(QueryNode* node) {
   return node->search.has_value() ? AddSearch(node) : AddScroll(node);
 }
 
-Status QueryExecutor::Merge(QueryNode* node) {
+Status QueryExecutor::FuseOrRescore(QueryNode* node) {
   std::vector<ScoredRecord> hits;
   if (const auto* fusion = std::get_if<FusionQuery>(&node->tree->query)) {
     std::vector<RankedHits> lists;
-    MemoryCharge memory;  // The fused list and its index.
+    MemoryCharge memory;  // Covers the fused list and its id lookup table.
     for (QueryNode* prefetch : node->prefetches) {
       VECTRON_RETURN_IF_ERROR(
           memory.Add(prefetch->hits.size() * (sizeof(ScoredRecord) + 2 * sizeof(PointId))));
@@ -277,7 +278,7 @@ Select QueryExecutor::SelectFor(const QueryNode& node) const {
   // Fusions and formulas pass records through unchanged, so include the fields that they need.
   const QueryNode* at = &node;
   for (; at->parent != nullptr && IsFusionOrRescore(*at->parent->tree); at = at->parent) {
-    select = UnionOf(std::move(select), at->parent->formula_inputs);
+    select = UnionOf(std::move(select), at->parent->formula_fields);
   }
   if (at->parent == nullptr && (at == &node || reads_records_inline_))
     select = UnionOf(select, select_);
@@ -350,11 +351,11 @@ void QueryExecutor::SendStage() {
     status.ok() ? self->RunStage() : self->Fail(status);
   });
   for (SearchCall& call : searches_) {
-    const QueryNode* only = call.nodes.size() == 1 ? call.nodes.front() : nullptr;
+    const QueryNode* sole_node = call.nodes.size() == 1 ? call.nodes.front() : nullptr;
     gateway_->Search(
         collection_, std::move(call.queries), call.select, options_,
-        calls->AddCall(&call.report, [only, count = trees_.size()](const Status& status) {
-          return only == nullptr ? status : AnnotateWithQueryPath(status, *only, count);
+        calls->AddCall(&call.report, [sole_node, count = trees_.size()](const Status& status) {
+          return sole_node == nullptr ? status : AnnotateWithQueryPath(status, *sole_node, count);
         }));
   }
   for (ScrollCall& call : scrolls_) {
@@ -368,7 +369,7 @@ void QueryExecutor::SendStage() {
 }
 
 Status QueryExecutor::ProcessStage() {
-  // CompleteNode charges what is kept of the reports.
+  // Release the reports' memory charges. CompleteNode charges the hits that are kept.
   for (SearchCall& call : searches_) call.report.memory.reset();
   for (ScrollCall& call : scrolls_) call.report.memory.reset();
   for (SearchCall& call : searches_) {
@@ -444,7 +445,7 @@ Status QueryExecutor::CompleteNode(QueryNode* node, std::vector<ScoredRecord> hi
 void QueryExecutor::FetchRecords(size_t first) {
   fetches_.clear();
   size_t next = first;
-  while (next < nodes_.size() && fetches_.size() < kStageCallsMax) {
+  while (next < nodes_.size() && fetches_.size() < kCallsPerStageMax) {
     const auto& node = nodes_[next++];
     const bool needs_fetch =
         node->parent == nullptr && IsFusionOrRescore(*node->tree) && !node->hits.empty();
@@ -504,7 +505,7 @@ void QueryExecutor::SendResults() {
   report_.results.resize(trees_.size());
   for (const auto& node : nodes_) {
     if (node->parent != nullptr) continue;
-    for (ScoredRecord& hit : node->hits) Trim(select_, &hit.record);
+    for (ScoredRecord& hit : node->hits) RemoveUnselectedFields(select_, &hit.record);
     report_.results[node->position] = std::move(node->hits);
   }
   if (Status size_status = CheckResponseSize(report_.results, limits_); !size_status.ok())

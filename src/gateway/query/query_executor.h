@@ -68,8 +68,8 @@ class QueryExecutor : public std::enable_shared_from_this<QueryExecutor> {
   void RunStage();
   Status PlanStage();
   // Completes a node whose prefetches are done, or adds its call to the current stage.
-  Status Advance(QueryNode* node);
-  Status Merge(QueryNode* node);
+  Status ScheduleNode(QueryNode* node);
+  Status FuseOrRescore(QueryNode* node);
   Status AddSearch(QueryNode* node);
   Status AddScroll(QueryNode* node);
   void SendStage();

@@ -141,7 +141,7 @@ void SetVector(QueryVector vector, SearchQuery* search) {
 
 // Builds a multivector query from the positive examples' vectors and the negated negative examples'
 // vectors.
-QueryVector Concatenate(const RecommendQuery& query) {
+QueryVector ConcatenateExamples(const RecommendQuery& query) {
   QueryVector all;
   for (const VectorInput& input : query.positives) {
     const std::vector<float>& values = VectorOf(input).values;
@@ -166,7 +166,7 @@ Status PlanRecommend(const VectorConfig& config, const RecommendQuery& query, Se
     return InvalidArgument("a recommendation by the average vector needs a positive example");
   }
   if (config.is_multi()) {
-    SetVector(Concatenate(query), search);
+    SetVector(ConcatenateExamples(query), search);
     return OkStatus();
   }
   const float positive_weight =
@@ -198,16 +198,16 @@ void SetPairs(ExampleScoring::Kind kind, const std::vector<ContextPair>& pairs,
 StatusOr<WeightedVectors> FeedbackTerms(const FeedbackQuery& query) {
   WeightedVectors terms;
   terms.emplace_back(VectorOf(query.target), query.target_weight);
-  for (const FeedbackQuery::Example& better : query.examples) {
+  for (const FeedbackQuery::Example& example : query.examples) {
     VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(query.examples.size() * work::kLookup));
     float weight = 0;
     for (const FeedbackQuery::Example& other : query.examples) {
-      const float difference = better.score - other.score;
+      const float difference = example.score - other.score;
       if (difference == 0) continue;
       weight += std::copysign(std::pow(std::abs(difference), query.exponent), difference);
     }
     if (weight == 0) continue;
-    terms.emplace_back(VectorOf(better.vector), weight * query.pair_weight);
+    terms.emplace_back(VectorOf(example.vector), weight * query.pair_weight);
   }
   return terms;
 }

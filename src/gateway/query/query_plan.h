@@ -24,7 +24,7 @@ struct QueryNode {
   // The search to send to the shards. Set only for queries that compare vectors.
   std::optional<SearchQuery> search;
   float score_factor = 1;      // Multiplies the scores that the shards return.
-  Select formula_inputs = {};  // The payload fields that its formula reads.
+  Select formula_fields = {};  // The payload fields that its formula reads.
 
   bool is_done = false;
   std::vector<ScoredRecord> hits;

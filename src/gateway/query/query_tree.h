@@ -22,15 +22,15 @@ struct VectorList {
   uint32_t count = 0;
 };
 // A vector used in a query, or the id of a stored point, which is then excluded from the results.
-// LookUpVectors resolves every input to a QueryVector and rejects those that do not fit the
-// collection.
+// LookUpVectors resolves every input to a QueryVector and rejects those that do not match the
+// collection's vector configuration.
 using VectorInput = std::variant<QueryVector, PointId, VectorList>;
 
 // Reranks hits for diversity by maximal marginal relevance (Carbonell and Goldstein, "The use of
 // MMR, diversity-based reranking", SIGIR 1998).
 struct Mmr {
   float diversity = 0.5F;        // From 0 (relevance only) to 1 (diversity only).
-  uint32_t candidate_count = 0;  // Hits to rerank. 0 means the number requested.
+  uint32_t candidate_count = 0;  // Hits to rerank. 0 means limit + offset.
 };
 struct NearestQuery {
   VectorInput vector;
@@ -159,7 +159,7 @@ struct QueryTree {
   FilterRef idf_corpus;
 };
 
-// Returns limit + offset, or the largest count if that overflows.
+// Returns limit + offset, capped at UINT32_MAX.
 inline uint32_t HitCountOf(const QueryTree& tree) {
   return static_cast<uint32_t>(std::min<uint64_t>(uint64_t{tree.limit} + tree.offset, UINT32_MAX));
 }
@@ -172,8 +172,8 @@ struct GroupQuery {
   QueryTree query;       // Its limit is the number of groups.
   PayloadPath group_by;  // Strings and integers, including array elements, form groups.
   uint32_t group_size = 3;
-  // The collection in which the caller will look up the groups, with the same
-  // RequestOptions::catalog; empty if none.
+  // The collection in which the caller will look up the groups' values as point ids, using the same
+  // RequestOptions::catalog. Empty if there is no lookup.
   std::string lookup_collection = {};
 };
 

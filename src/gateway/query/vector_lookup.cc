@@ -66,7 +66,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
     for (const auto& node : nodes_) {
       const LookupLocation from = LocationOf(*node->tree);
       Source& source = sources_.at(from.collection);
-      const size_t known_count = source.ids.size();
+      const size_t previous_id_count = source.ids.size();
       VisitVectors(node->tree, [&](const VectorInput& input) {
         const auto* id = std::get_if<PointId>(&input);
         if (id == nullptr) return;
@@ -75,7 +75,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
         result_.referenced_ids[RootOf(*node).position].push_back(*id);
       });
       // Skip an unknown vector name here. It is reported only after the point has been found.
-      if (source.ids.size() > known_count &&
+      if (source.ids.size() > previous_id_count &&
           FindVectorConfig(source.info.config, from.vector_name).ok()) {
         source.vector_names.push_back(from.vector_name);
       }
@@ -110,7 +110,7 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
         if (std::holds_alternative<QueryVector>(input) || !status.ok()) return;
         const auto* id = std::get_if<PointId>(&input);
         StatusOr<QueryVector> vector =
-            id != nullptr ? Find(sources_.at(from.collection), *id, from.vector_name)
+            id != nullptr ? FindStoredVector(sources_.at(from.collection), *id, from.vector_name)
                           : Flatten(std::get<VectorList>(input), node->tree->vector_name);
         status = vector.status();
         if (vector.ok()) input = *std::move(vector);
@@ -140,7 +140,8 @@ class VectorLookup : public std::enable_shared_from_this<VectorLookup> {
                                        list.values.size() / list.count, config->dimension));
   }
 
-  StatusOr<QueryVector> Find(const Source& source, const PointId& id, const std::string& name) {
+  StatusOr<QueryVector> FindStoredVector(const Source& source, const PointId& id,
+                                         const std::string& name) {
     const auto it = source.records.find(id);
     if (it == source.records.end()) {
       return PointNotFound(id);

@@ -35,8 +35,8 @@ class WaitGroup : public std::enable_shared_from_this<WaitGroup> {
     return AddCall(slot, [](const Status& status) { return status; });
   }
   // Like the above, but passes the call's error through `map_error` before recording it.
-  template <typename T, typename Describe>
-  Callback<T> AddCall(T* slot, Describe map_error) {
+  template <typename T, typename MapError>
+  Callback<T> AddCall(T* slot, MapError map_error) {
     pending_.fetch_add(1, std::memory_order_relaxed);
     return [self = shared_from_this(), slot,
             map_error = std::move(map_error)](StatusOr<T> result) mutable {
