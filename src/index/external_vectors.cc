@@ -40,7 +40,7 @@ void ExternalVectors::Write(Slot slot, const float* vector) {
 }
 
 void ExternalVectors::Read(Slot slot, float* vector) const {
-  if (!TryRead(slot, vector)) context_.approximate(slot, vector);
+  if (!TryRead(slot, vector)) context_.substitute(slot, vector);
 }
 
 bool ExternalVectors::TryRead(Slot slot, float* vector) const {

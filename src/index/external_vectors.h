@@ -30,7 +30,7 @@ class ExternalVectors {
     // Returns the label of the slot, or nullopt if the slot is empty or its vector is deleted.
     std::function<std::optional<uint64_t>(Slot slot)> live_label;
     // Writes a finite substitute for a vector that cannot be read.
-    std::function<void(Slot slot, float* vector)> approximate;
+    std::function<void(Slot slot, float* vector)> substitute;
   };
 
   ExternalVectors(size_t dimension, std::shared_ptr<const VectorSource> source, Context context);

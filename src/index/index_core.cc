@@ -13,7 +13,7 @@ std::unique_ptr<ExternalVectors> IndexCore::MakeExternalVectors() const {
             if ((graph.State(slot) & (Graph::kUsed | Graph::kDead)) != Graph::kUsed) return {};
             return labels[slot];
           },
-          .approximate = [this](Slot slot, float* vector) { SubstituteVector(slot, vector); }});
+          .substitute = [this](Slot slot, float* vector) { SubstituteVector(slot, vector); }});
 }
 
 void IndexCore::SubstituteVector(Slot slot, float* vector) const {
