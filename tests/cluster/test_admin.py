@@ -31,6 +31,9 @@ def test_admin_commands_change_replicas_leaders_and_membership(cluster):
 
     verify_output = admin(cluster, "verify", "--collection", "c").stdout
     assert verify_output.count("equal") == 6 and "DIFFERENT" not in verify_output
+    alias = {"create_alias": {"alias_name": "live", "collection_name": "c"}}
+    assert node.http("POST", "/collections/aliases", {"actions": [alias]})[0] == 200
+    assert admin(cluster, "verify", "--collection", "live").stdout.count("equal") == 6
     rejected = admin(cluster, "verify", "--shard", 999, check=False)
     assert rejected.returncode == 2 and "shard 999 does not exist" in rejected.stderr
 

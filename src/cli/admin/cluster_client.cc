@@ -69,4 +69,20 @@ Status SendChange(const AdminOptions& options, const v1::ChangeClusterRequest& r
   return net::FromGrpcStatus(client->stub().ChangeCluster(&context, request, response));
 }
 
+StatusOr<std::string> ResolveAlias(const AdminOptions& options,
+                                   const v1::ClusterStatusResponse& status, const std::string& name,
+                                   Client* client) {
+  for (const v1::GroupStatus& group : status.groups()) {
+    if (group.collection() == name) return name;
+  }
+  v1::GetCollectionRequest request;
+  request.set_name(name);
+  grpc::ClientContext context;
+  SetTimeout(&context, options.timeout());
+  v1::GetCollectionResponse response;
+  VECTRON_RETURN_IF_ERROR(
+      net::FromGrpcStatus(client->stub().GetCollection(&context, request, &response)));
+  return response.collection().config().name();
+}
+
 }  // namespace vectron::cli

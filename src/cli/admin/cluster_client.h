@@ -33,4 +33,10 @@ StatusOr<bool> FetchReadiness(const AdminOptions& options, Client* client);
 Status SendChange(const AdminOptions& options, const v1::ChangeClusterRequest& request,
                   Client* client, v1::ChangeClusterResponse* response);
 
+// Returns the name of the collection that `name` refers to, resolving it if it is an alias.
+// Errors: COLLECTION_NOT_FOUND.
+StatusOr<std::string> ResolveAlias(const AdminOptions& options,
+                                   const v1::ClusterStatusResponse& status, const std::string& name,
+                                   Client* client);
+
 }  // namespace vectron::cli

@@ -37,23 +37,6 @@ v1::CompactShardResponse CompactShard(const AdminOptions& options, const v1::Gro
   return response;
 }
 
-// Returns the collection that `name` refers to, resolving it if it is an alias.
-StatusOr<std::string> ResolveAlias(const AdminOptions& options,
-                                   const v1::ClusterStatusResponse& status, const std::string& name,
-                                   Client* client) {
-  for (const v1::GroupStatus& group : status.groups()) {
-    if (group.collection() == name) return name;
-  }
-  v1::GetCollectionRequest request;
-  request.set_name(name);
-  grpc::ClientContext context;
-  SetTimeout(&context, options.timeout());
-  v1::GetCollectionResponse response;
-  VECTRON_RETURN_IF_ERROR(
-      net::FromGrpcStatus(client->stub().GetCollection(&context, request, &response)));
-  return response.collection().config().name();
-}
-
 std::string ToText(const Outcomes& outcomes) {
   Table table({"SHARD", "NODE", "STORE BYTES", "OUTCOME"});
   for (const auto& [shard, response] : outcomes) {

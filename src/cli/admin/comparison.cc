@@ -75,10 +75,15 @@ Status CompareReplicas(const AdminOptions& options, const std::string& collectio
       std::min(options.timeout_seconds, AdminOptions().timeout_seconds);
   VECTRON_ASSIGN_OR_RETURN(const v1::ClusterStatusResponse status,
                            FetchStatus(short_timeout_options, &client));
+  std::string name;
+  if (!collection.empty()) {
+    VECTRON_ASSIGN_OR_RETURN(name,
+                             ResolveAlias(short_timeout_options, status, collection, &client));
+  }
   std::vector<ComparedShard> shards;
   for (const v1::GroupStatus& group : status.groups()) {
     if (group.collection().empty()) continue;
-    if (!collection.empty() && group.collection() != collection) continue;
+    if (!name.empty() && group.collection() != name) continue;
     if (shard != 0 && group.shard_id() != shard) continue;
     shards.push_back({group.collection(), group.shard_id(), {}});
   }
