@@ -111,4 +111,4 @@ def test_standalone_benchmark_measures_recall_and_crash_recovery(binary, texmex_
     assert result["search"]["recall"] >= 0.95
     assert result["kills"]["count"] == 2
     assert all(outcome["ok"] for outcome in result["kills"]["outcomes"])
-    assert "MISSED" in completed.stdout or "met" in completed.stdout
+    assert {"MISSED", "met"} & set(completed.stdout.split())
