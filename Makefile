@@ -115,6 +115,14 @@ compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into th
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
 	@$(COMPARE_RUN) compare.report $(RESULTS)
 
+.PHONY: vectordbbench
+vectordbbench: $(if $(VECTRON),,build) ## run VectorDBBench on the TEXMEX data set in DATA=<directory>
+	@scripts/install-deps example
+	@python3 -m venv build/vectordbbench
+	@build/vectordbbench/bin/pip install --quiet 'vectordb-bench[qdrant]==2.0.0'
+	@PYTHON=build/vectordbbench/bin/python scripts/run-tool bench.vectordbbench "$(DATA)" \
+	  $(if $(VECTRON),--binary "$(VECTRON)") $(ARGS)
+
 format: ## format the C++ sources with clang-format and the Python sources with ruff
 	@git ls-files '*.cc' '*.h' | xargs clang-format-14 -i
 	@scripts/test-environment $(VENV)
