@@ -63,7 +63,7 @@ struct CollectionAttributes {
   std::string metadata;     // User-defined metadata.
   std::string strict_mode;  // Request limits. See gateway/strict_mode.h.
   // Settings that are stored and returned to clients but have no effect. See
-  // api/rest/dialect/tuning_hints.h.
+  // api/rest/qdrant_json/tuning_hints.h.
   std::string tuning_hints = {};
 
   bool operator==(const CollectionAttributes&) const = default;

@@ -49,7 +49,7 @@ vectron_test(gateway_test
     filtered_write_test.cc
     gateway_reads_test.cc
     gateway_test.cc
-    parts_test.cc
+    helpers_test.cc
     query/merge_hits_test.cc
     query/query_dispatch_test.cc
     replica_selector_test.cc

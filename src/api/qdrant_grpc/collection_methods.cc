@@ -5,9 +5,9 @@
 
 #include "api/qdrant_grpc/rpc.h"
 #include "api/qdrant_grpc/settings.h"
-#include "api/rest/dialect/cluster_json.h"
-#include "api/rest/dialect/collection_json.h"
-#include "api/rest/dialect/settings_json.h"
+#include "api/rest/qdrant_json/cluster_json.h"
+#include "api/rest/qdrant_json/collection_json.h"
+#include "api/rest/qdrant_json/settings_json.h"
 #include "gateway/collection_requests.h"
 #include "gateway/settings_change.h"
 #include "qdrant/collections.pb.h"

@@ -8,7 +8,7 @@
 #include <optional>
 #include <utility>
 
-#include "api/rest/dialect/vector_json.h"
+#include "api/rest/qdrant_json/vector_json.h"
 #include "gateway/decode_budget.h"
 #include "model/payload/datetime.h"
 #include "model/payload/uuid.h"

@@ -6,14 +6,14 @@
 #include <vector>
 
 #include "api/qdrant_grpc/value.h"
-#include "api/rest/dialect/fields.h"
+#include "api/rest/qdrant_json/fields.h"
 #include "base/error.h"
 #include "model/data_ops.h"
 #include "model/text/bm25.h"
 #include "qdrant/points.pb.h"
 
 // Converters for the fields that several requests share. They follow the rules of
-// api/rest/dialect. Errors are INVALID_ARGUMENT, UNSUPPORTED and those of ChargeDecoded.
+// api/rest/qdrant_json. Errors are INVALID_ARGUMENT, UNSUPPORTED and those of ChargeDecoded.
 
 namespace vectron::api::qdrant_grpc {
 

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "api/qdrant_grpc/filter.h"
-#include "api/rest/dialect/formula_json.h"
+#include "api/rest/qdrant_json/formula_json.h"
 #include "gateway/decode_budget.h"
 
 namespace vectron::api::qdrant_grpc {

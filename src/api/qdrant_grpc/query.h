@@ -1,7 +1,7 @@
 #pragma once
 
 #include "api/qdrant_grpc/fields.h"
-#include "api/rest/dialect/query_json.h"
+#include "api/rest/qdrant_json/query_json.h"
 
 // Converts query requests to the types that the REST API uses, so both APIs have the same defaults.
 

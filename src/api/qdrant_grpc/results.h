@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "api/qdrant_grpc/fields.h"
-#include "api/rest/dialect/query_json.h"
+#include "api/rest/qdrant_json/query_json.h"
 #include "gateway/gateway.h"
 #include "gateway/query/group_lookup.h"
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "api/qdrant_grpc/rpc.h"
-#include "api/rest/dialect/version.h"
+#include "api/rest/qdrant_json/version.h"
 #include "qdrant/qdrant.pb.h"
 
 namespace vectron::api::qdrant_grpc {

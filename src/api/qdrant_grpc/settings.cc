@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "api/rest/dialect/index_settings.h"
+#include "api/rest/qdrant_json/index_settings.h"
 
 namespace vectron::api::qdrant_grpc {
 namespace {

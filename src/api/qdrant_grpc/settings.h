@@ -7,7 +7,7 @@
 #include "base/error.h"
 
 // Translates collection and payload index settings between Qdrant's messages and its REST format,
-// so that only api/rest/dialect interprets them. The two formats have the same field names
+// so that only api/rest/qdrant_json interprets them. The two formats have the same field names
 // and structure apart from a few rules, so this uses reflection, and a new REST setting needs no
 // code here. Too slow for the data path.
 

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "api/qdrant_grpc/filter.h"
-#include "api/rest/dialect/write_json.h"
+#include "api/rest/qdrant_json/write_json.h"
 #include "gateway/decode_budget.h"
 #include "model/collection.h"
 

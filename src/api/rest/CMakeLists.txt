@@ -15,25 +15,25 @@ vectron_library(vectron_api_rest
     cluster_routes.cc
     collection_routes.cc
     console_routes.cc
-    dialect/backup_json.cc
-    dialect/cluster_json.cc
-    dialect/collection_json.cc
-    dialect/fields.cc
-    dialect/formula_json.cc
-    dialect/id_set_json.cc
-    dialect/index_settings.cc
-    dialect/json_reader.cc
-    dialect/order_json.cc
-    dialect/payload_index_json.cc
-    dialect/points_json.cc
-    dialect/query_json.cc
-    dialect/query_kinds.cc
-    dialect/query_vector.cc
-    dialect/settings_json.cc
-    dialect/status_json.cc
-    dialect/tuning_hints.cc
-    dialect/vector_json.cc
-    dialect/write_json.cc
+    qdrant_json/backup_json.cc
+    qdrant_json/cluster_json.cc
+    qdrant_json/collection_json.cc
+    qdrant_json/fields.cc
+    qdrant_json/formula_json.cc
+    qdrant_json/id_set_json.cc
+    qdrant_json/index_settings.cc
+    qdrant_json/json_reader.cc
+    qdrant_json/order_json.cc
+    qdrant_json/payload_index_json.cc
+    qdrant_json/points_json.cc
+    qdrant_json/query_json.cc
+    qdrant_json/query_kinds.cc
+    qdrant_json/query_vector.cc
+    qdrant_json/settings_json.cc
+    qdrant_json/status_json.cc
+    qdrant_json/tuning_hints.cc
+    qdrant_json/vector_json.cc
+    qdrant_json/write_json.cc
     group_routes.cc
     http/compression.cc
     http/connection.cc
@@ -64,7 +64,7 @@ vectron_test(rest_test
     testing/fake_gateway.cc
     cluster_routes_test.cc
     console_routes_test.cc
-    dialect/decode_budget_test.cc
+    qdrant_json/decode_budget_test.cc
     http/cors_test.cc
     http/media_type_test.cc
     http/multipart_test.cc

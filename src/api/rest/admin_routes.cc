@@ -8,8 +8,8 @@
 #include <utility>
 
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/fields.h"
-#include "api/rest/dialect/status_json.h"
+#include "api/rest/qdrant_json/fields.h"
+#include "api/rest/qdrant_json/status_json.h"
 #include "api/rest/rest_api.h"
 
 // Routes for operating the cluster, which the web console uses. Qdrant does not have them.

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/fields.h"
+#include "api/rest/qdrant_json/fields.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
 #include "gateway/collection_requests.h"

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/fields.h"
+#include "api/rest/qdrant_json/fields.h"
 #include "api/rest/rest_api.h"
 #include "gateway/cluster_change.h"
 #include "model/api_key.h"

@@ -5,7 +5,7 @@
 #include <set>
 #include <utility>
 
-#include "api/rest/dialect/backup_json.h"
+#include "api/rest/qdrant_json/backup_json.h"
 #include "backup/snapshots.h"
 
 namespace vectron::api::rest {

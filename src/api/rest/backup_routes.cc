@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "api/rest/backup_call.h"
-#include "api/rest/dialect/backup_json.h"
+#include "api/rest/qdrant_json/backup_json.h"
 #include "model/payload/json_writer.h"
 
 // Routes for backups and their jobs.

@@ -2,7 +2,7 @@
 #include <utility>
 
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/cluster_json.h"
+#include "api/rest/qdrant_json/cluster_json.h"
 #include "api/rest/rest_api.h"
 
 namespace vectron::api::rest {

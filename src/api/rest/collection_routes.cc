@@ -5,9 +5,9 @@
 #include <vector>
 
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/collection_json.h"
-#include "api/rest/dialect/payload_index_json.h"
-#include "api/rest/dialect/settings_json.h"
+#include "api/rest/qdrant_json/collection_json.h"
+#include "api/rest/qdrant_json/payload_index_json.h"
+#include "api/rest/qdrant_json/settings_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
 #include "gateway/cluster_change.h"

@@ -2,7 +2,7 @@
 #include <utility>
 
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/id_set_json.h"
+#include "api/rest/qdrant_json/id_set_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
 #include "model/payload/json_writer.h"

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/query_json.h"
+#include "api/rest/qdrant_json/query_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
 #include "gateway/gateway.h"

@@ -7,13 +7,13 @@
 #include <string>
 #include <vector>
 
-#include "api/rest/dialect/collection_json.h"
-#include "api/rest/dialect/id_set_json.h"
-#include "api/rest/dialect/payload_index_json.h"
-#include "api/rest/dialect/points_json.h"
-#include "api/rest/dialect/query_json.h"
-#include "api/rest/dialect/settings_json.h"
-#include "api/rest/dialect/write_json.h"
+#include "api/rest/qdrant_json/collection_json.h"
+#include "api/rest/qdrant_json/id_set_json.h"
+#include "api/rest/qdrant_json/payload_index_json.h"
+#include "api/rest/qdrant_json/points_json.h"
+#include "api/rest/qdrant_json/query_json.h"
+#include "api/rest/qdrant_json/settings_json.h"
+#include "api/rest/qdrant_json/write_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/testing/fake_gateway.h"
 

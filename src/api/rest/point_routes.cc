@@ -5,8 +5,8 @@
 #include <vector>
 
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/fields.h"
-#include "api/rest/dialect/points_json.h"
+#include "api/rest/qdrant_json/fields.h"
+#include "api/rest/qdrant_json/points_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
 #include "model/payload/json_writer.h"

@@ -1,5 +1,5 @@
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/version.h"
+#include "api/rest/qdrant_json/version.h"
 #include "api/rest/rest_api.h"
 #include "base/metrics.h"
 #include "model/payload/json_writer.h"

@@ -9,9 +9,9 @@
 
 #include "api/rest/backup_call.h"
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/backup_json.h"
 #include "api/rest/http/media_type.h"
 #include "api/rest/http/multipart.h"
+#include "api/rest/qdrant_json/backup_json.h"
 #include "backup/archive.h"
 #include "backup/snapshots.h"
 #include "base/logging.h"

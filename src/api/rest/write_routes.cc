@@ -2,7 +2,7 @@
 #include <utility>
 
 #include "api/rest/call_options.h"
-#include "api/rest/dialect/write_json.h"
+#include "api/rest/qdrant_json/write_json.h"
 #include "api/rest/rest_api.h"
 #include "api/rest/write_report.h"
 #include "gateway/batch_write.h"

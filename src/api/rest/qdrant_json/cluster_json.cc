@@ -1,0 +1,190 @@
+#include "api/rest/qdrant_json/cluster_json.h"
+
+#include <fmt/chrono.h>
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <set>
+#include <utility>
+#include <vector>
+
+#include "api/rest/qdrant_json/version.h"
+#include "model/collection.h"
+#include "model/payload/json_writer.h"
+
+namespace vectron::api::rest {
+namespace {
+
+using Group = cluster::ClusterStatus::Group;
+using Replica = cluster::ClusterStatus::Replica;
+
+std::string FormatDateTime(int64_t wall_ms) {
+  const auto seconds = static_cast<std::time_t>(wall_ms / 1000);
+  return fmt::format("{:%Y-%m-%dT%H:%M:%S}.{:03}Z", fmt::gmtime(seconds), wall_ms % 1000);
+}
+
+const Replica* ReplicaOn(const Group& group, NodeId node) {
+  const auto found =
+      std::find_if(group.replicas.begin(), group.replicas.end(),
+                   [&](const Replica& replica) { return replica.info.node == node; });
+  return found == group.replicas.end() ? nullptr : &*found;
+}
+
+void WriteNodeIdOrNull(std::optional<NodeId> node, JsonWriter* json) {
+  node.has_value() ? json->Value(node->value()) : json->Null();
+}
+
+// Reports the placement leader's applied index as the commit index, with no pending operations. The
+// progress of the other members is not known.
+void WriteRaftInfo(const Group& placement, NodeId self, JsonWriter* json) {
+  const Replica* leader =
+      placement.leader.has_value() ? ReplicaOn(placement, *placement.leader) : nullptr;
+  const Replica* local = ReplicaOn(placement, self);
+  json->Key("raft_info").Begin('{').Key("term").Value(placement.term.value());
+  json->Key("commit").Value(leader == nullptr ? 0 : leader->applied.value());
+  json->Key("pending_operations").Value(0).Key("leader");
+  WriteNodeIdOrNull(placement.leader, json);
+  json->Key("role");
+  local == nullptr ? json->Null() : json->Value(local == leader ? "Leader" : "Follower");
+  json->Key("is_voter")
+      .Value(local != nullptr && local->info.state != cluster::ReplicaState::kJoining);
+  json->End('}');
+}
+
+std::string_view StateName(const Replica& replica) {
+  if (!replica.live) return "Dead";
+  return replica.info.state == cluster::ReplicaState::kJoining ? "Partial" : "Active";
+}
+
+// Writes one transfer per joining replica. Its source is the replica that it replaces, if any, and
+// otherwise the leader.
+void WriteTransfers(const Group& group, JsonWriter* json) {
+  std::vector<NodeId> leaving_nodes;
+  for (const Replica& replica : group.replicas) {
+    if (replica.info.state == cluster::ReplicaState::kLeaving)
+      leaving_nodes.push_back(replica.info.node);
+  }
+  for (const Replica& replica : group.replicas) {
+    if (replica.info.state != cluster::ReplicaState::kJoining) continue;
+    const bool is_move = !leaving_nodes.empty();
+    if (!is_move && !group.leader.has_value()) continue;
+    const NodeId from = is_move ? leaving_nodes.back() : *group.leader;
+    if (is_move) leaving_nodes.pop_back();
+    json->Begin('{').Key("shard_id").Value(group.group.value()).Key("from").Value(from.value());
+    json->Key("to").Value(replica.info.node.value()).Key("sync").Value(!is_move).End('}');
+  }
+}
+
+bool IsClustered(const cluster::ClusterStatus& status) {
+  return !status.groups.empty() &&
+         std::any_of(status.nodes.begin(), status.nodes.end(),
+                     [](const auto& node) { return !node.info.addresses.internal.empty(); });
+}
+
+}  // namespace
+
+std::string WriteTelemetry(const cluster::ClusterStatus& status, NodeId self,
+                           int64_t started_at_ms) {
+  std::set<std::string_view> collections;
+  for (const Group& group : status.groups) {
+    if (group.group != kPlacementGroup) collections.insert(group.collection);
+  }
+  std::string out;
+  JsonWriter json(&out);
+  json.Begin('{').Key("id").Value(fmt::format("{}-{}", status.cluster_id, self.value()));
+  json.Key("app").Begin('{').Key("name").Value("vectron").Key("version").Value(kQdrantApiVersion);
+  json.Key("vectron_version").Value(VECTRON_VERSION);
+  json.Key("startup").Value(FormatDateTime(started_at_ms)).End('}');
+  json.Key("collections")
+      .Begin('{')
+      .Key("number_of_collections")
+      .Value(collections.size())
+      .End('}');
+  json.Key("cluster").Begin('{').Key("enabled").Value(IsClustered(status));
+  if (IsClustered(status)) {
+    const auto peer_count = std::count_if(
+        status.nodes.begin(), status.nodes.end(),
+        [](const auto& node) { return node.info.state != cluster::NodeState::kRemoved; });
+    json.Key("number_of_peers").Value(peer_count);
+  }
+  json.End('}').End('}');
+  return out;
+}
+
+std::string WriteClusterInfo(const cluster::ClusterStatus& status, NodeId self, int64_t wall_ms) {
+  std::string out;
+  JsonWriter json(&out);
+  if (!IsClustered(status)) return R"({"status":"disabled"})";
+  json.Begin('{').Key("status").Value("enabled").Key("peer_id").Value(self.value());
+  json.Key("peers").Begin('{');
+  for (const cluster::ClusterStatus::Node& node : status.nodes) {
+    // A dead node loses its address when another process takes it over.
+    const bool has_address = !node.info.addresses.internal.empty();
+    if (node.info.state == cluster::NodeState::kRemoved || !has_address) continue;
+    json.Key(std::to_string(node.info.node.value())).Begin('{').Key("uri");
+    json.Value(fmt::format("http://{}/", node.info.addresses.internal)).End('}');
+  }
+  json.End('}');
+  WriteRaftInfo(status.groups.front(), self, &json);
+  json.Key("consensus_thread_status").Begin('{');
+  if (status.placement_error.empty()) {
+    json.Key("consensus_thread_status").Value("working");
+    json.Key("last_update").Value(FormatDateTime(wall_ms)).End('}');
+  } else {
+    json.Key("consensus_thread_status").Value("stopped_with_err");
+    json.Key("err").Value(status.placement_error).End('}');
+  }
+  json.Key("message_send_failures").Begin('{').End('}').End('}');
+  return out;
+}
+
+StatusOr<std::string> WriteCollectionClusterInfo(const cluster::ClusterStatus& status, NodeId self,
+                                                 std::string_view collection) {
+  std::vector<const Group*> shards;
+  for (const Group& group : status.groups) {
+    if (group.group != kPlacementGroup && group.collection == collection) shards.push_back(&group);
+  }
+  if (shards.empty()) return CollectionNotFound(collection);
+  std::string out;
+  JsonWriter json(&out);
+  json.Begin('{').Key("peer_id").Value(self.value()).Key("shard_count").Value(shards.size());
+  for (const bool is_local : {true, false}) {
+    json.Key(is_local ? "local_shards" : "remote_shards").Begin('[');
+    for (const Group* group : shards) {
+      for (const Replica& replica : group->replicas) {
+        if ((replica.info.node == self) != is_local) continue;
+        json.Begin('{').Key("shard_id").Value(group->group.value());
+        if (is_local) json.Key("points_count").Value(replica.point_count);
+        if (!is_local) json.Key("peer_id").Value(replica.info.node.value());
+        json.Key("state").Value(StateName(replica)).End('}');
+      }
+    }
+    json.End(']');
+  }
+  json.Key("shard_transfers").Begin('[');
+  for (const Group* group : shards) WriteTransfers(*group, &json);
+  json.End(']').End('}');
+  return out;
+}
+
+// Looks `name` up in the cluster status first, and resolves it as an alias only if that fails.
+// Resolving an alias needs a quorum, and this request must work without one.
+void ReadCollectionClusterInfo(gateway::Gateway* gateway, std::string name, Deadline deadline,
+                               Callback<std::string> done) {
+  auto write = [gateway, name = std::move(name), deadline,
+                done = std::move(done)](StatusOr<cluster::ClusterStatus> status) mutable {
+    if (!status.ok()) return done(status.status());
+    const NodeId self = gateway->node();
+    StatusOr<std::string> by_name = WriteCollectionClusterInfo(*status, self, name);
+    if (by_name.ok()) return done(std::move(by_name));
+    gateway->FindCollection(name, {.deadline = deadline},
+                            [self, status = *std::move(status), done = std::move(done)](
+                                const StatusOr<cluster::CollectionInfo>& info) mutable {
+                              if (!info.ok()) return done(info.status());
+                              done(WriteCollectionClusterInfo(status, self, info->config.name));
+                            });
+  };
+  gateway->ClusterStatus(deadline, std::move(write));
+}
+
+}  // namespace vectron::api::rest

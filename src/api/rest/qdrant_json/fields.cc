@@ -1,0 +1,294 @@
+#include "api/rest/qdrant_json/fields.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <charconv>
+#include <utility>
+
+#include "base/budget.h"
+#include "gateway/decode_budget.h"
+#include "model/collection.h"
+#include "model/payload/edit.h"
+#include "model/payload/filter_json.h"
+#include "model/payload/uuid.h"
+#include "model/select.h"
+
+namespace vectron::api::rest {
+namespace {
+
+// The number of with_payload paths is limited because they are applied to each payload in a
+// response.
+constexpr size_t kSelectedPathsMax = 1'000;
+
+template <typename T>
+void WriteNumbers(const std::vector<T>& values, JsonWriter* json) {
+  json->Begin('[');
+  for (const T value : values) json->Value(value);
+  json->End(']');
+}
+
+void WriteVector(const NamedVector& vector, JsonWriter* json) {
+  if (vector.vector_count > 0) {
+    const size_t size = vector.values.size() / vector.vector_count;
+    json->Begin('[');
+    for (auto at = vector.values.begin(); at != vector.values.end();) {
+      const auto end = at + static_cast<std::ptrdiff_t>(size);
+      json->Begin('[');
+      for (; at != end; ++at) json->Value(*at);
+      json->End(']');
+    }
+    json->End(']');
+    return;
+  }
+  // An empty vector must be sparse, because dense vectors have a non-zero dimension.
+  if (vector.indices.empty() && !vector.values.empty()) return WriteNumbers(vector.values, json);
+  json->Begin('{').Key("indices");
+  WriteNumbers(vector.indices, json);
+  json->Key("values");
+  WriteNumbers(vector.values, json);
+  json->End('}');
+}
+
+void WriteVectors(const std::vector<NamedVector>& vectors, const VectorSelector& selector,
+                  JsonWriter* json) {
+  if (vectors.size() == 1 && vectors[0].name.empty()) {
+    return WriteVector(vectors[0], json);
+  }
+  json->Begin('{');
+  for (const NamedVector& vector : vectors) {
+    // The record may contain vectors that only another query in the batch requested.
+    if (!selector.Includes(vector.name)) continue;
+    json->Key(vector.name);
+    WriteVector(vector, json);
+  }
+  json->End('}');
+}
+
+}  // namespace
+
+StatusOr<PointId> PointIdFromText(std::string_view text) {
+  // Try UUID first, because that is how request bodies and gRPC interpret such a string.
+  if (auto uuid = CanonicalUuid(text)) return PointId(*std::move(uuid));
+  uint64_t number = 0;
+  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
+  if (error == std::errc() && end == text.data() + text.size()) return PointId(number);
+  return InvalidArgument(fmt::format("'{}': {}", text.substr(0, 64), kInvalidPointIdMessage));
+}
+
+Status ReadPointId(JsonReader* json, PointId* id) {
+  VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(PointId)));
+  switch (json->Peek()) {
+    case JsonReader::Kind::kNumber: {
+      uint64_t number = 0;
+      const Status status = json->ReadUint(&number);
+      if (!status.ok()) return Annotate(status, kInvalidPointIdMessage);
+      *id = PointId(number);
+      return OkStatus();
+    }
+    case JsonReader::Kind::kString: {
+      std::string text;
+      VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
+      auto uuid = CanonicalUuid(text);
+      if (!uuid.has_value()) return json->Error(kInvalidPointIdMessage);
+      *id = PointId(*std::move(uuid));
+      return OkStatus();
+    }
+    default:
+      return json->Error(kInvalidPointIdMessage);
+  }
+}
+
+Status ReadCursorId(JsonReader* json, PointId* id) {
+  if (json->Peek() != JsonReader::Kind::kString) return ReadPointId(json, id);
+  std::string text;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
+  const Status status = PointId::ValidateText(text);
+  if (!status.ok()) return json->Error({status.message().data(), status.message().size()});
+  *id = PointId(std::move(text));
+  return OkStatus();
+}
+
+Status ReadPointIds(JsonReader* json, std::vector<PointId>* ids) {
+  return json->ReadArray([&] { return ReadPointId(json, &ids->emplace_back()); });
+}
+
+StatusOr<PayloadPath> PayloadPathFromText(std::string text) {
+  if (text.find_first_of(".[]\"") != std::string::npos) return PayloadPath::Parse(text);
+  PayloadPath path;
+  path.steps = {{.kind = PayloadPath::Step::Kind::kKey, .key = std::move(text)}};
+  return path;
+}
+
+Status ReadPayloadPath(JsonReader* json, PayloadPath* path) {
+  std::string text;
+  VECTRON_RETURN_IF_ERROR(json->ReadString(&text));
+  StatusOr<PayloadPath> parsed = PayloadPathFromText(std::move(text));
+  if (!parsed.ok()) return json->Error(std::string(parsed.status().message()));
+  *path = *std::move(parsed);
+  return gateway::ChargeDecodedPath(*path);
+}
+
+Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths) {
+  return json->ReadArray([&] { return ReadPayloadPath(json, &paths->emplace_back()); });
+}
+
+Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector) {
+  using Mode = PayloadSelector::Mode;
+  if (json->TryNull()) return OkStatus();
+  *selector = {};
+  if (json->Peek() == JsonReader::Kind::kBool) {
+    bool all = false;
+    VECTRON_RETURN_IF_ERROR(json->ReadBool(&all));
+    selector->mode = all ? Mode::kAll : Mode::kNone;
+    return OkStatus();
+  }
+  if (json->Peek() == JsonReader::Kind::kArray) {
+    selector->mode = Mode::kInclude;
+    VECTRON_RETURN_IF_ERROR(ReadPayloadPaths(json, &selector->paths));
+    return CheckSelectorPathCount(*selector);
+  }
+  if (json->Peek() != JsonReader::Kind::kObject) {
+    return json->Error("expected true, false, an array of paths, 'include' or 'exclude'");
+  }
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key != "include" && key != "exclude") return json->UnknownField(key);
+    if (selector->mode != Mode::kNone)
+      return json->Error("'include' and 'exclude' cannot be used together");
+    selector->mode = key == "include" ? Mode::kInclude : Mode::kExclude;
+    return ReadPayloadPaths(json, &selector->paths);
+  }));
+  return selector->mode == Mode::kNone ? json->Error("expected 'include' or 'exclude'")
+                                       : CheckSelectorPathCount(*selector);
+}
+
+Status ReadVectorSelector(JsonReader* json, VectorSelector* selector) {
+  if (json->TryNull()) return OkStatus();
+  *selector = {};
+  if (json->Peek() == JsonReader::Kind::kBool) return json->ReadBool(&selector->enabled);
+  if (json->Peek() != JsonReader::Kind::kArray) {
+    return json->Error("expected true, false or an array of vector names");
+  }
+  return json->ReadArray([&]() -> Status {
+    std::string name;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+    return selector->Add(name) ? OkStatus() : json->Error("too many vector names");
+  });
+}
+
+bool VectorSelector::Add(const std::string& name) {
+  const auto position = std::lower_bound(names.begin(), names.end(), name);
+  if (position != names.end() && *position == name) return true;
+  if (names.size() == kVectorNamesMax) return false;
+  names.insert(position, name);
+  enabled = true;
+  return true;
+}
+
+bool VectorSelector::Includes(const std::string& name) const {
+  return names.empty() || std::find(names.begin(), names.end(), name) != names.end();
+}
+
+Status CheckSelectorPathCount(const PayloadSelector& selector) {
+  if (selector.paths.size() <= kSelectedPathsMax) return OkStatus();
+  return MakeError(Reason::kLimitExceeded, fmt::format("with_payload has {} paths, the limit is {}",
+                                                       selector.paths.size(), kSelectedPathsMax));
+}
+
+StatusOr<std::string> SelectPayload(const std::string& payload, const PayloadSelector& selector) {
+  switch (selector.mode) {
+    case PayloadSelector::Mode::kInclude:
+      return SelectFromPayload(payload, selector.paths);
+    case PayloadSelector::Mode::kExclude:
+      return RemoveFromPayload(payload, selector.paths);
+    default:
+      return payload.empty() ? std::string("{}") : payload;
+  }
+}
+
+Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors) {
+  Select select{.payload = payload.enabled()};
+  if (payload.mode == PayloadSelector::Mode::kInclude) select = SelectPaths(payload.paths);
+  if (payload.mode == PayloadSelector::Mode::kExclude) select.payload_exclude = payload.paths;
+  select.vectors = vectors.enabled;
+  select.vector_names = vectors.names;
+  return select;
+}
+
+Status ReadFilter(JsonReader* json, FilterRef* filter) {
+  std::string_view raw;
+  VECTRON_RETURN_IF_ERROR(json->ReadRaw(&raw));
+  StatusOr<FilterRef> parsed = gateway::DecodeFilterJson(raw, FilterSyntax::kFilter);
+  if (!parsed.ok()) {
+    // An INVALID_ARGUMENT status that carries error details is reported as a validation error (HTTP
+    // 422) rather than a syntax error.
+    return ReasonOf(parsed.status()) != Reason::kInvalidArgument ||
+                   DetailsOf(parsed.status()).empty()
+               ? parsed.status()
+               : json->Invalid(std::string(parsed.status().message()));
+  }
+  *filter = *std::move(parsed);
+  return OkStatus();
+}
+
+Status RejectUnlessNull(JsonReader* json, std::string_view message_prefix) {
+  if (json->TryNull()) return OkStatus();
+  return json->Unsupported(fmt::format("{} not supported", message_prefix));
+}
+
+Status SkipIgnoredValue(JsonReader* json) {
+  std::string_view ignored;
+  return json->ReadRaw(&ignored);
+}
+
+Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value) {
+  if (json->TryNull()) return OkStatus();
+  uint64_t wide = 0;
+  VECTRON_RETURN_IF_ERROR(json->ReadUint(&wide));
+  if (wide < low || wide > high) {
+    return json->Invalid(
+        high == UINT32_MAX && wide < low
+            ? fmt::format("value {} invalid, must be {} or larger", wide, low)
+            : fmt::format("value {} invalid, must be from {} to {}", wide, low, high));
+  }
+  *value = static_cast<uint32_t>(wide);
+  return OkStatus();
+}
+
+Status WriteRecordParts(const Record& record, const PayloadSelector& payload,
+                        const VectorSelector& vectors, JsonWriter* json) {
+  VECTRON_RETURN_IF_ERROR(ChargeWorkOrFail(MemoryBytes(record) * work::kParsedByte));
+  if (payload.enabled()) {
+    VECTRON_ASSIGN_OR_RETURN(const std::string selected, SelectPayload(record.payload, payload));
+    json->Key("payload").Raw(selected);
+  }
+  if (vectors.enabled) {
+    json->Key("vector");
+    WriteVectors(record.vectors, vectors, json);
+  }
+  if (record.order_value.has_value()) {
+    json->Key("order_value");
+    std::visit([json](auto value) { json->Value(value); }, *record.order_value);
+  }
+  return OkStatus();
+}
+
+Status WriteRecord(const Record& record, const PayloadSelector& payload,
+                   const VectorSelector& vectors, JsonWriter* json) {
+  json->Begin('{').Key("id").Value(record.id);
+  VECTRON_RETURN_IF_ERROR(WriteRecordParts(record, payload, vectors, json));
+  json->End('}');
+  return OkStatus();
+}
+
+Status WriteScoredRecord(const ScoredRecord& scored, const PayloadSelector& payload,
+                         const VectorSelector& vectors, JsonWriter* json) {
+  json->Begin('{').Key("id").Value(scored.record.id);
+  json->Key("version").Value(scored.record.version);
+  json->Key("score").Value(scored.score);
+  VECTRON_RETURN_IF_ERROR(WriteRecordParts(scored.record, payload, vectors, json));
+  json->End('}');
+  return OkStatus();
+}
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,113 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/qdrant_json/json_reader.h"
+#include "base/error.h"
+#include "gateway/decode_budget.h"
+#include "model/data_ops.h"
+#include "model/payload/filter_ref.h"
+#include "model/payload/json_writer.h"
+#include "model/payload/path.h"
+#include "model/point.h"
+
+// Parsers for fields that several requests share, and serializers for records.
+
+namespace vectron::api::rest {
+
+inline constexpr std::string_view kInvalidPointIdMessage =
+    "a point id is an unsigned 64-bit integer or a UUID";
+
+// Parse a point id in Qdrant's format: an unsigned 64-bit integer, or a UUID in any common form
+// (with or without hyphens, either case, braces, urn:uuid:). UUIDs are normalized to the lower-case
+// hyphenated form.
+//
+// PointIdFromText parses a URL segment, where a string of digits is ambiguous. Exactly 32 digits
+// are a UUID without hyphens. Any other length is an integer, and leading zeros are ignored.
+StatusOr<PointId> PointIdFromText(std::string_view text);
+Status ReadPointId(JsonReader* json, PointId* id);
+// Reads a pagination cursor: an integer or any valid string id, which is not normalized. Points
+// written over gRPC can have arbitrary string ids, and paging must be able to resume from them.
+Status ReadCursorId(JsonReader* json, PointId* id);
+Status ReadPointIds(JsonReader* json, std::vector<PointId>* ids);
+
+// Selects the parts of the payload to include in a response.
+struct PayloadSelector {
+  enum class Mode { kNone, kAll, kInclude, kExclude };
+  Mode mode = Mode::kNone;
+  std::vector<PayloadPath> paths;
+
+  bool enabled() const { return mode != Mode::kNone; }
+  static PayloadSelector All() { return {Mode::kAll, {}}; }
+};
+
+// Selects the vectors to include in a response.
+struct VectorSelector {
+  bool enabled = false;
+  std::vector<std::string> names;  // Sorted and unique. Empty selects all vectors.
+
+  // Selects one more vector. Returns false if there are more names than a collection can have.
+  bool Add(const std::string& name);
+  bool Includes(const std::string& name) const;
+  static VectorSelector All() { return {true, {}}; }
+};
+
+// Reads "with_payload": a boolean, [path ...], {"include":[...]} or {"exclude":[...]}.
+Status ReadPayloadSelector(JsonReader* json, PayloadSelector* selector);
+// Reads "with_vector": a boolean or [name ...].
+Status ReadVectorSelector(JsonReader* json, VectorSelector* selector);
+Select MakeSelect(const PayloadSelector& payload, const VectorSelector& vectors);
+// Returns LIMIT_EXCEEDED if `selector` has too many paths.
+Status CheckSelectorPathCount(const PayloadSelector& selector);
+// Applies `selector` to `payload`. Pass "" for a point that has no payload.
+StatusOr<std::string> SelectPayload(const std::string& payload, const PayloadSelector& selector);
+
+// Parses a payload path. A string without '.', '[', ']' or '"' is a top-level key, regardless of
+// its other characters.
+StatusOr<PayloadPath> PayloadPathFromText(std::string text);
+Status ReadPayloadPath(JsonReader* json, PayloadPath* path);
+Status ReadPayloadPaths(JsonReader* json, std::vector<PayloadPath>* paths);
+
+// Reads and validates a filter. It is empty for null or an object without conditions.
+Status ReadFilter(JsonReader* json, FilterRef* filter);
+// Reads a member that is unsupported unless it is null. The error message is `message_prefix`
+// followed by " not supported".
+Status RejectUnlessNull(JsonReader* json, std::string_view message_prefix);
+inline Status ReadShardKey(JsonReader* json) { return RejectUnlessNull(json, "shard keys are"); }
+// Skips a member that is accepted but has no effect. Its JSON syntax is still validated.
+Status SkipIgnoredValue(JsonReader* json);
+// Reads an integer in [`low`, `high`]. Null leaves `value` unchanged.
+Status ReadUint32(JsonReader* json, uint32_t low, uint32_t high, uint32_t* value);
+
+// Parses a whole request body with `read`(reader). Stops early on cancellation or timeout.
+template <typename Read>
+Status ReadJson(std::string_view body, Read read) {
+  return gateway::RunDecoder([&]() -> Status {
+    VECTRON_RETURN_IF_ERROR(JsonReader::CheckUtf8(body));
+    JsonReader json(body);
+    VECTRON_RETURN_IF_ERROR(read(&json));
+    return json.Finish();
+  });
+}
+
+// Like ReadJson for an object, calling `visit`(reader, key) for each top-level member.
+template <typename Visit>
+Status ReadBody(std::string_view body, Visit visit) {
+  return ReadJson(body, [&](JsonReader* json) {
+    return json->ReadObject([&](std::string_view key) -> Status { return visit(json, key); });
+  });
+}
+
+// Writes the members of a record that follow "id": the selected payload and vectors.
+Status WriteRecordParts(const Record& record, const PayloadSelector& payload,
+                        const VectorSelector& vectors, JsonWriter* json);
+Status WriteRecord(const Record& record, const PayloadSelector& payload,
+                   const VectorSelector& vectors, JsonWriter* json);
+Status WriteScoredRecord(const ScoredRecord& scored, const PayloadSelector& payload,
+                         const VectorSelector& vectors, JsonWriter* json);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,29 @@
+#pragma once
+
+#include <map>
+#include <string>
+#include <string_view>
+
+#include "api/rest/qdrant_json/json_reader.h"
+#include "base/error.h"
+#include "gateway/query/query_tree.h"
+
+namespace vectron::api::rest {
+
+// Checks the limits on a formula's size and charges the memory of its next term to the decode
+// budget. `term_count` includes that term, and the root has `depth` 1.
+Status ChargeFormulaTerm(size_t term_count, size_t depth);
+// Makes `term` a reference to the variable `name`, which is a field path, "$score" or "$score[N]".
+Status SetFormulaVariable(std::string_view name, gateway::Expression* term);
+// Makes `term` a constant: the datetime `text`, in seconds since the Unix epoch.
+Status SetFormulaTime(std::string_view text, gateway::Expression* term);
+// Returns the key of a variable in FormulaQuery::defaults.
+StatusOr<std::string> CanonicalVariable(std::string_view name);
+
+// Reads a formula: a number, a field path, "$score", "$score[1]", a condition, or an operation such
+// as {"sum":["$score",{"mult":[0.5,"stars"]}]}.
+Status ReadFormula(JsonReader* json, gateway::Expression* formula);
+// Reads the default values for missing fields and scores, such as {"stars":0}.
+Status ReadFormulaDefaults(JsonReader* json, std::map<std::string, std::string>* defaults);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,36 @@
+#pragma once
+
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/qdrant_json/fields.h"
+#include "base/error.h"
+#include "model/data_ops.h"
+
+// Parsers for the bodies of point reads other than searches.
+
+namespace vectron::api::rest {
+
+struct RetrieveRequest {
+  std::vector<PointId> ids;
+  PayloadSelector payload = PayloadSelector::All();
+  VectorSelector vectors;
+};
+StatusOr<RetrieveRequest> ParseRetrieve(std::string_view body);
+
+struct ScrollRequestBody {
+  ScrollQuery query;
+  PayloadSelector payload = PayloadSelector::All();
+  VectorSelector vectors;
+};
+StatusOr<ScrollRequestBody> ParseScroll(std::string_view body);
+
+// Parses {"key","limit","filter"}. Counts are always exact.
+StatusOr<AggregationQuery> ParseFacet(std::string_view body);
+
+// Parses a count request and returns its filter. "exact" is ignored because counts are always
+// exact.
+StatusOr<FilterRef> ParseCount(std::string_view body);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,470 @@
+#include "api/rest/qdrant_json/query_json.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "api/rest/qdrant_json/order_json.h"
+#include "api/rest/qdrant_json/query_kinds.h"
+#include "api/rest/qdrant_json/query_vector.h"
+#include "api/rest/qdrant_json/vector_json.h"
+#include "model/select.h"
+
+namespace vectron::api::rest {
+namespace {
+
+using Kind = JsonReader::Kind;
+
+Status ReadQuantizationParams(JsonReader* json, model::SearchParams* params) {
+  if (json->TryNull()) return OkStatus();
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "ignore" || key == "rescore") {
+      if (json->TryNull()) return OkStatus();
+      bool value = false;
+      VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
+      key == "ignore" ? params->set_ignore_quantization(value) : params->set_skip_rescoring(!value);
+      return OkStatus();
+    }
+    if (key == "oversampling") {
+      if (json->TryNull()) return OkStatus();
+      float factor = 0;
+      VECTRON_RETURN_IF_ERROR(json->ReadFloat(&factor));
+      params->set_oversampling(factor);
+      return factor >= 1 ? OkStatus() : json->Invalid("must be at least 1");
+    }
+    return json->UnknownField(key);
+  });
+}
+
+// Reads "idf", which selects the points that IDF is computed over: "global" or {"corpus":FILTER}.
+Status ReadIdf(JsonReader* json, FilterRef* corpus) {
+  if (json->TryNull()) return OkStatus();
+  if (json->Peek() == Kind::kString) {
+    std::string name;
+    VECTRON_RETURN_IF_ERROR(json->ReadString(&name));
+    return name == "global" ? OkStatus() : json->Error("expected global or a 'corpus'");
+  }
+  return json->ReadObject([&](std::string_view key) {
+    return key == "corpus" ? ReadFilter(json, corpus) : json->UnknownField(key);
+  });
+}
+
+// Reads a boolean option with its setter. Null leaves the option unchanged.
+Status ReadBoolParam(JsonReader* json, void (model::SearchParams::*set)(bool),
+                     gateway::QueryTree* tree) {
+  if (json->TryNull()) return OkStatus();
+  bool value = false;
+  VECTRON_RETURN_IF_ERROR(json->ReadBool(&value));
+  (tree->params.*set)(value);
+  return OkStatus();
+}
+
+Status ReadParams(JsonReader* json, gateway::QueryTree* tree) {
+  if (json->TryNull()) return OkStatus();
+  return json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "hnsw_ef") {
+      uint32_t ef = tree->params.ef();
+      VECTRON_RETURN_IF_ERROR(ReadUint32(json, 1, UINT32_MAX, &ef));
+      tree->params.set_ef(ef);
+      return OkStatus();
+    }
+    if (key == "exact") return ReadBoolParam(json, &model::SearchParams::set_exact, tree);
+    if (key == "quantization") return ReadQuantizationParams(json, &tree->params);
+    if (key == "indexed_only" || key == "acorn") return SkipIgnoredValue(json);
+    if (key == "idf") return ReadIdf(json, &tree->idf_corpus);
+    return json->UnknownField(key);
+  });
+}
+
+Status ReadThreshold(JsonReader* json, gateway::QueryTree* tree) {
+  if (json->TryNull()) return OkStatus();
+  float threshold = 0;
+  VECTRON_RETURN_IF_ERROR(json->ReadFloat(&threshold));
+  tree->params.set_score_threshold(threshold);
+  return OkStatus();
+}
+
+// Reads the last hit of the previous page, {"score":..., "id":...}. This is a Vectron extension.
+Status ReadAfter(JsonReader* json, gateway::QueryTree* tree) {
+  if (json->TryNull()) return OkStatus();
+  SearchQuery::Hit& after = tree->after.emplace(SearchQuery::Hit{});
+  bool has_score = false;
+  bool has_id = false;
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "score") {
+      has_score = true;
+      return json->ReadFloat(&after.score);
+    }
+    if (key != "id") return json->UnknownField(key);
+    has_id = true;
+    return ReadCursorId(json, &after.id);
+  }));
+  return has_score && has_id ? OkStatus()
+                             : json->Error("expected the 'score' and the 'id' of a hit");
+}
+
+// Reads the "vector" of a legacy search: an array or a sparse vector, optionally with a name.
+Status ReadSearchVector(JsonReader* json, gateway::QueryTree* tree) {
+  gateway::VectorInput& input = tree->query.emplace<gateway::NearestQuery>().vector;
+  if (json->Peek() != Kind::kObject) {
+    return json->ReadFloats(&input.emplace<QueryVector>().values);
+  }
+  bool has_vector = false;
+  VectorObjectParser sparse(Bm25Role::kQuery);
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    Status status;
+    if (sparse.TryRead(json, key, &status)) return status;
+    if (key == "name") return json->ReadString(&tree->vector_name);
+    if (key != "vector") return json->UnknownField(key);
+    has_vector = true;
+    if (json->Peek() == Kind::kObject) return ReadVectorInput(json, &input);
+    return json->ReadFloats(&input.emplace<QueryVector>().values);
+  }));
+  if (has_vector) return OkStatus();
+  if (sparse.empty()) return json->Error("'vector' is missing");
+  VECTRON_ASSIGN_OR_RETURN(input, sparse.Finish(json));
+  return OkStatus();
+}
+
+// Reads the queries of one request.
+class QueryReader {
+ public:
+  // Reads a member that is specific to one endpoint. Returns false if `key` is not such a member.
+  using TryReadExtra = std::function<bool(std::string_view key, Status* status)>;
+
+  QueryReader(JsonReader* json, TryReadExtra try_read_extra = nullptr)
+      : json_(json), try_read_extra_(std::move(try_read_extra)) {}
+
+  // Reads a query object. The reader must be positioned at its opening brace.
+  Status ReadQuery(ParsedQuery* query) {
+    prefetch_count_ = 0;
+    return ReadRequest(query, [&](std::string_view key, Status* status) {
+      return TryReadTreeMember(key, &query->tree, status);
+    });
+  }
+
+  Status ReadSearch(ParsedQuery* query) {
+    bool has_vector = false;
+    bool has_limit = false;
+    VECTRON_RETURN_IF_ERROR(ReadRequest(query, [&](std::string_view key, Status* status) {
+      has_limit |= key == "limit" || key == "top";
+      if (key == "top") return TryReadCommon("limit", query, status);
+      if (key != "vector") return false;
+      has_vector = true;
+      *status = ReadSearchVector(json_, &query->tree);
+      return true;
+    }));
+    if (!has_vector) return json_->Error("'vector' is missing");
+    return has_limit ? OkStatus() : json_->Error("'limit' is missing");
+  }
+
+  Status ReadRecommend(ParsedQuery* query) {
+    auto& recommend = query->tree.query.emplace<gateway::RecommendQuery>();
+    VECTRON_RETURN_IF_ERROR(ReadRequest(query, [&](std::string_view key, Status* status) {
+      return TryReadRecommend(json_, key, &recommend, status) ||
+             TryReadVectorMember(key, &query->tree, status);
+    }));
+    return CheckExamples(*json_, recommend);
+  }
+
+  Status ReadDiscover(ParsedQuery* query) {
+    gateway::DiscoverQuery discover;
+    bool has_target = false;
+    VECTRON_RETURN_IF_ERROR(ReadRequest(query, [&](std::string_view key, Status* status) {
+      if (key == "target") {
+        has_target = !json_->TryNull();
+        *status = has_target ? ReadVectorInput(json_, &discover.target) : OkStatus();
+      } else if (key == "context") {
+        *status = ReadContext(json_, &discover.pairs);
+      } else {
+        return TryReadVectorMember(key, &query->tree, status);
+      }
+      return true;
+    }));
+    if (has_target) {
+      query->tree.query = std::move(discover);
+    } else if (discover.pairs.empty()) {
+      return json_->Error("'target' or 'context' is missing");
+    } else {
+      query->tree.query = gateway::ContextQuery{std::move(discover.pairs)};
+    }
+    return OkStatus();
+  }
+
+  // Reads a member that all top-level requests accept. Returns false if `key` is not one.
+  bool TryReadCommon(std::string_view key, ParsedQuery* query, Status* status) {
+    gateway::QueryTree& tree = query->tree;
+    if (key == "limit") {
+      *status = ReadLimit(query);
+    } else if (key == "offset") {
+      *status = ReadUint32(json_, 0, UINT32_MAX, &tree.offset);
+    } else if (key == "after") {
+      *status = ReadAfter(json_, &tree);
+    } else if (key == "with_payload") {
+      *status = ReadPayloadSelector(json_, &query->payload);
+    } else if (key == "with_vector" || key == "with_vectors") {
+      *status = ReadVectorSelector(json_, &query->vectors);
+    } else if (key == "shard_key") {
+      *status = ReadShardKey(json_);
+    } else if (key == "explain") {
+      *status = ReadBoolParam(json_, &model::SearchParams::set_explain, &tree);
+    } else {
+      return TryReadSetting(key, &tree, status);
+    }
+    return true;
+  }
+
+ private:
+  // Reads an object that contains members handled by `try_read` and the common members.
+  template <typename TryRead>
+  Status ReadRequest(ParsedQuery* query, const TryRead& try_read) {
+    VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
+      Status status;
+      if (try_read_extra_ && try_read_extra_(key, &status)) return status;
+      if (try_read(key, &status) || TryReadCommon(key, query, &status)) return status;
+      return json_->UnknownField(key);
+    }));
+    SetLookupDefault(&query->tree);
+    return OkStatus();
+  }
+
+  // Reads "params", "score_threshold" or "filter", which both top-level queries and prefetches
+  // accept. Returns false for any other key.
+  bool TryReadSetting(std::string_view key, gateway::QueryTree* tree, Status* status) {
+    if (key == "params") {
+      *status = ReadParams(json_, tree);
+    } else if (key == "score_threshold") {
+      *status = ReadThreshold(json_, tree);
+    } else if (key == "filter") {
+      *status = ReadFilter(json_, &tree->filter);
+    } else {
+      return false;
+    }
+    return true;
+  }
+
+  // Reads "using" or "lookup_from".
+  bool TryReadVectorMember(std::string_view key, gateway::QueryTree* tree, Status* status) {
+    if (key == "using") {
+      *status = json_->TryNull() ? OkStatus() : json_->ReadString(&tree->vector_name);
+    } else if (key == "lookup_from") {
+      *status = ReadLookup(tree);
+    } else {
+      return false;
+    }
+    return true;
+  }
+
+  bool TryReadTreeMember(std::string_view key, gateway::QueryTree* tree, Status* status) {
+    if (key == "query") {
+      *status = json_->TryNull() ? OkStatus() : ReadQueryValue(json_, tree);
+    } else if (key == "prefetch") {
+      *status = ReadPrefetches(tree);
+    } else {
+      return TryReadVectorMember(key, tree, status);
+    }
+    return true;
+  }
+
+  Status ReadLookup(gateway::QueryTree* tree) {
+    if (json_->TryNull()) return OkStatus();
+    gateway::LookupLocation& from = tree->lookup_from.emplace();
+    VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
+      if (key == "collection") return json_->ReadString(&from.collection);
+      if (key == "vector") {
+        return json_->TryNull() ? OkStatus() : json_->ReadString(&from.vector_name);
+      }
+      if (key == "shard_key") return ReadShardKey(json_);
+      return json_->UnknownField(key);
+    }));
+    return from.collection.empty() ? json_->Error("'collection' is missing") : OkStatus();
+  }
+
+  // Reads one prefetch or an array of prefetches.
+  Status ReadPrefetches(gateway::QueryTree* tree) {
+    if (json_->TryNull()) return OkStatus();
+    const auto read = [&]() -> Status {
+      if (++prefetch_count_ >= gateway::kQueryNodesMax) {
+        return json_->Error(fmt::format("more than {} prefetches", gateway::kQueryNodesMax - 1));
+      }
+      gateway::QueryTree prefetch;
+      VECTRON_RETURN_IF_ERROR(gateway::ChargeDecoded(sizeof(prefetch)));
+      VECTRON_RETURN_IF_ERROR(json_->ReadObject([&](std::string_view key) -> Status {
+        Status status;
+        if (TryReadTreeMember(key, &prefetch, &status)) return status;
+        if (key == "limit") return ReadUint32(json_, 1, UINT32_MAX, &prefetch.limit);
+        return TryReadSetting(key, &prefetch, &status) ? status : json_->UnknownField(key);
+      }));
+      SetLookupDefault(&prefetch);
+      tree->prefetches.push_back(std::move(prefetch));
+      return OkStatus();
+    };
+    return json_->Peek() == Kind::kArray ? json_->ReadArray(read) : read();
+  }
+
+  Status ReadLimit(ParsedQuery* query) {
+    if (json_->TryNull()) return OkStatus();
+    uint64_t limit = 0;
+    VECTRON_RETURN_IF_ERROR(json_->ReadUint(&limit));
+    if (limit == 0) return json_->Invalid("value 0 invalid, must be 1 or larger");
+    query->tree.limit = static_cast<uint32_t>(std::min<uint64_t>(limit, UINT32_MAX));
+    return OkStatus();
+  }
+
+  JsonReader* const json_;
+  const TryReadExtra try_read_extra_;
+  size_t prefetch_count_ = 0;
+};
+
+using ReadQueryMethod = Status (QueryReader::*)(ParsedQuery*);
+
+// Prefixes the path in a validation error with "internal.", as Qdrant does.
+Status WithQdrantErrorPath(const Status& status) {
+  constexpr std::string_view kPrefix = "Validation error in JSON body: [";
+  const std::string_view message(status.message().data(), status.message().size());
+  if (message.substr(0, kPrefix.size()) != kPrefix) return status;
+  return MakeError(ReasonOf(status),
+                   fmt::format("{}internal.{}", kPrefix, message.substr(kPrefix.size())),
+                   DetailsOf(status));
+}
+
+StatusOr<ParsedQuery> ParseSingleQuery(std::string_view body, ReadQueryMethod read) {
+  ParsedQuery query;
+  VECTRON_RETURN_IF_ERROR(ReadJson(body, [&](JsonReader* json) {
+    QueryReader reader(json);
+    return WithQdrantErrorPath((reader.*read)(&query));
+  }));
+  return query;
+}
+
+StatusOr<std::vector<ParsedQuery>> ParseBatchOfQueries(std::string_view body, const Limits& limits,
+                                                       ReadQueryMethod read) {
+  std::vector<ParsedQuery> queries;
+  bool has_searches = false;
+  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+    if (key != "searches") return json->UnknownField(key);
+    has_searches = true;
+    QueryReader reader(json);
+    return json->ReadArray([&]() -> Status {
+      if (queries.size() >= limits.batch_queries_max) {
+        return MakeError(Reason::kLimitExceeded, fmt::format("more than {} queries in one request",
+                                                             limits.batch_queries_max));
+      }
+      return (reader.*read)(&queries.emplace_back());
+    });
+  }));
+  if (!has_searches) return InvalidArgument("'searches' is missing");
+  return queries;
+}
+
+// Reads "with_lookup": a collection name, or {"collection","with_payload","with_vectors"}.
+Status ReadGroupLookup(JsonReader* json, std::optional<ParsedGroups::Lookup>* lookup) {
+  if (json->TryNull()) return OkStatus();
+  ParsedGroups::Lookup& from = lookup->emplace(ParsedGroups::Lookup{});
+  if (json->Peek() == Kind::kString) return json->ReadString(&from.collection);
+  VECTRON_RETURN_IF_ERROR(json->ReadObject([&](std::string_view key) -> Status {
+    if (key == "collection") return json->ReadString(&from.collection);
+    if (key == "with_payload") return ReadPayloadSelector(json, &from.payload);
+    if (key == "with_vector" || key == "with_vectors") {
+      return ReadVectorSelector(json, &from.vectors);
+    }
+    return json->UnknownField(key);
+  }));
+  return from.collection.empty() ? json->Error("'collection' is missing") : OkStatus();
+}
+
+StatusOr<ParsedGroups> ParseGroups(std::string_view body, ReadQueryMethod read) {
+  ParsedGroups groups;
+  ParsedQuery query;
+  VECTRON_RETURN_IF_ERROR(ReadJson(body, [&](JsonReader* json) {
+    QueryReader reader(json, [&](std::string_view key, Status* status) {
+      if (key == "group_by") {
+        *status = ReadPayloadPath(json, &groups.query.group_by);
+      } else if (key == "group_size") {
+        *status = ReadUint32(json, 1, UINT32_MAX, &groups.query.group_size);
+      } else if (key == "with_lookup") {
+        *status = ReadGroupLookup(json, &groups.lookup);
+      } else {
+        return false;
+      }
+      return true;
+    });
+    return WithQdrantErrorPath((reader.*read)(&query));
+  }));
+  if (groups.query.group_by.steps.empty()) return InvalidArgument("'group_by' is missing");
+  groups.query.query = std::move(query.tree);
+  groups.payload = std::move(query.payload);
+  groups.vectors = std::move(query.vectors);
+  return groups;
+}
+
+}  // namespace
+
+Select UnionOfSelects(const std::vector<ParsedQuery>& queries) {
+  Select all;
+  for (const ParsedQuery& query : queries) {
+    all = UnionOf(std::move(all), MakeSelect(query.payload, query.vectors));
+  }
+  return all;
+}
+
+void SetLookupDefault(gateway::QueryTree* tree) {
+  if (tree->lookup_from.has_value() && tree->lookup_from->vector_name.empty()) {
+    tree->lookup_from->vector_name = tree->vector_name;
+  }
+}
+
+StatusOr<ParsedQuery> ParseQuery(std::string_view body) {
+  return ParseSingleQuery(body, &QueryReader::ReadQuery);
+}
+StatusOr<std::vector<ParsedQuery>> ParseQueryBatch(std::string_view body, const Limits& limits) {
+  return ParseBatchOfQueries(body, limits, &QueryReader::ReadQuery);
+}
+StatusOr<ParsedQuery> ParseSearch(std::string_view body) {
+  return ParseSingleQuery(body, &QueryReader::ReadSearch);
+}
+StatusOr<std::vector<ParsedQuery>> ParseSearchBatch(std::string_view body, const Limits& limits) {
+  return ParseBatchOfQueries(body, limits, &QueryReader::ReadSearch);
+}
+StatusOr<ParsedQuery> ParseRecommend(std::string_view body) {
+  return ParseSingleQuery(body, &QueryReader::ReadRecommend);
+}
+StatusOr<std::vector<ParsedQuery>> ParseRecommendBatch(std::string_view body,
+                                                       const Limits& limits) {
+  return ParseBatchOfQueries(body, limits, &QueryReader::ReadRecommend);
+}
+StatusOr<ParsedQuery> ParseDiscover(std::string_view body) {
+  return ParseSingleQuery(body, &QueryReader::ReadDiscover);
+}
+StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, const Limits& limits) {
+  return ParseBatchOfQueries(body, limits, &QueryReader::ReadDiscover);
+}
+
+StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body) {
+  return ParseGroups(body, &QueryReader::ReadQuery);
+}
+StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body) {
+  return ParseGroups(body, &QueryReader::ReadSearch);
+}
+StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body) {
+  return ParseGroups(body, &QueryReader::ReadRecommend);
+}
+
+StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body) {
+  gateway::MatrixQuery matrix;
+  VECTRON_RETURN_IF_ERROR(ReadBody(body, [&](JsonReader* json, std::string_view key) -> Status {
+    if (key == "sample") return ReadUint32(json, 2, UINT32_MAX, &matrix.sample_count);
+    if (key == "limit") return ReadUint32(json, 1, UINT32_MAX, &matrix.limit);
+    if (key == "filter") return ReadFilter(json, &matrix.filter);
+    if (key == "using") {
+      return json->TryNull() ? OkStatus() : json->ReadString(&matrix.vector_name);
+    }
+    if (key == "shard_key") return ReadShardKey(json);
+    return json->UnknownField(key);
+  }));
+  return matrix;
+}
+
+}  // namespace vectron::api::rest

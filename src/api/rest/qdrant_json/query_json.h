@@ -1,0 +1,63 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/qdrant_json/fields.h"
+#include "base/error.h"
+#include "gateway/query/query_tree.h"
+#include "model/data_ops.h"
+#include "model/limits.h"
+
+namespace vectron::api::rest {
+
+// A query parsed from Qdrant's format.
+struct ParsedQuery {
+  gateway::QueryTree tree;
+  PayloadSelector payload;
+  VectorSelector vectors;
+};
+
+// Returns a selection that covers the payloads and vectors requested by all queries.
+Select UnionOfSelects(const std::vector<ParsedQuery>& queries);
+// If the tree's lookup_from has no vector name, sets it to the name of the vector being searched.
+void SetLookupDefault(gateway::QueryTree* tree);
+
+// Parse the bodies of …/points/query and …/points/query/batch.
+StatusOr<ParsedQuery> ParseQuery(std::string_view body);
+StatusOr<std::vector<ParsedQuery>> ParseQueryBatch(std::string_view body, const Limits& limits);
+
+// Parse the bodies of the legacy endpoints …/points/search, recommend and discover, and their batch
+// forms.
+StatusOr<ParsedQuery> ParseSearch(std::string_view body);
+StatusOr<std::vector<ParsedQuery>> ParseSearchBatch(std::string_view body, const Limits& limits);
+StatusOr<ParsedQuery> ParseRecommend(std::string_view body);
+StatusOr<std::vector<ParsedQuery>> ParseRecommendBatch(std::string_view body, const Limits& limits);
+StatusOr<ParsedQuery> ParseDiscover(std::string_view body);
+StatusOr<std::vector<ParsedQuery>> ParseDiscoverBatch(std::string_view body, const Limits& limits);
+
+// A grouped query. `lookup`, if set, also fetches the points of another collection whose ids are
+// the group values.
+struct ParsedGroups {
+  struct Lookup {
+    std::string collection;
+    PayloadSelector payload = PayloadSelector::All();
+    VectorSelector vectors;
+  };
+  gateway::GroupQuery query;
+  PayloadSelector payload;
+  VectorSelector vectors;
+  std::optional<Lookup> lookup;
+};
+// Parse the bodies of …/points/query/groups, …/points/search/groups and …/points/recommend/groups.
+StatusOr<ParsedGroups> ParseQueryGroups(std::string_view body);
+StatusOr<ParsedGroups> ParseSearchGroups(std::string_view body);
+StatusOr<ParsedGroups> ParseRecommendGroups(std::string_view body);
+
+// Parses the body of …/points/search/matrix/…, which finds the nearest neighbors of each sampled
+// point within the sample.
+StatusOr<gateway::MatrixQuery> ParseMatrix(std::string_view body);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,66 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/qdrant_json/json_reader.h"
+#include "base/error.h"
+#include "model/data_ops.h"
+#include "model/point.h"
+#include "model/text/bm25.h"
+
+// Parsers for the vectors in points and queries.
+
+namespace vectron::api::rest {
+
+inline constexpr std::string_view kOnlyTextEmbeddingMessage =
+    "only text can be embedded by the server; send the vector instead";
+
+// Sorts the components of a sparse vector by index. Both lists must have the same length.
+void SortByIndex(std::vector<float>* values, std::vector<uint32_t>* indices);
+// Embeds `text` as a sparse vector. `options` is a JSON object, or empty. Returns UNSUPPORTED for
+// any model but qdrant/bm25.
+StatusOr<QueryVector> EmbedText(const std::string& text, const std::string& model,
+                                const std::string& options, Bm25Role role);
+
+// Parses a vector given as a JSON object, in one of two forms:
+// - A sparse vector with unique indices in any order: {"indices":[7,3],"values":[0.5,1]}.
+// - A text to embed as a sparse vector: {"text":"...","model":"qdrant/bm25","options":{...}}.
+class VectorObjectParser {
+ public:
+  explicit VectorObjectParser(Bm25Role role) : role_(role) {}
+
+  // Returns false if `key` is not a member of a vector object. Otherwise reads the value and stores
+  // the outcome in `status`.
+  bool TryRead(JsonReader* json, std::string_view key, Status* status);
+  bool empty() const { return !has_indices_ && !has_values_ && model_.empty() && !text_; }
+  // Returns the vector, sorted by index. Call after all members have been read.
+  StatusOr<QueryVector> Finish(JsonReader* json);
+
+ private:
+  StatusOr<QueryVector> Embed(JsonReader* json) const;
+
+  const Bm25Role role_;
+  std::vector<uint32_t> indices_;
+  std::vector<float> values_;
+  bool has_indices_ = false;
+  bool has_values_ = false;
+  std::optional<std::string> text_;
+  std::string model_;
+  std::string options_;
+};
+
+StatusOr<QueryVector> ReadVectorObject(JsonReader* json, Bm25Role role);
+
+// Reads a dense vector ([0.5, 1]), a multivector ([[0.5, 1], [1, 0]]) or a vector object (see
+// VectorObjectParser). `expected_size` is a capacity hint.
+Status ReadVector(JsonReader* json, size_t expected_size, NamedVector* vector);
+
+// Reads the vectors of a point: a single unnamed vector, or an object that maps names to vectors.
+Status ReadVectorsByName(JsonReader* json, size_t expected_size, std::vector<NamedVector>* vectors);
+
+}  // namespace vectron::api::rest

@@ -1,0 +1,51 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "api/rest/qdrant_json/json_reader.h"
+#include "base/error.h"
+#include "gateway/batch_write.h"
+#include "model/data_ops.h"
+#include "model/limits.h"
+
+// Parsers for the bodies of write requests. The gateway checks everything that depends on the
+// collection's settings, such as dimensions, vector names and payload limits.
+
+namespace vectron::api::rest {
+
+inline constexpr std::string_view kKeyInOverwriteMessage =
+    "'key' is not supported when overwriting payloads: the whole payload is replaced";
+
+// Moves single-component paths from `op->paths` to `op->keys`.
+void MoveTopLevelKeys(DeletePayloadKeys* op);
+
+// Parses one write from the next JSON object.
+using WriteParser = StatusOr<gateway::WriteRequest> (*)(JsonReader* json);
+
+// Reads {"points":[{"id","vector","payload"} ...]} or {"batch":{"ids","vectors","payloads"}}, with
+// optional "update_mode" and "update_filter".
+StatusOr<gateway::WriteRequest> ReadUpsert(JsonReader* json);
+// Reads {"points":[{"id","vector"} ...]}, with an optional "update_filter".
+StatusOr<gateway::WriteRequest> ReadUpdateVectors(JsonReader* json);
+// ReadDelete and the Read functions below it expect the points to be selected with {"points":[ids]}
+// or {"filter":...}.
+StatusOr<gateway::WriteRequest> ReadDelete(JsonReader* json);
+// Also reads "vector":[names].
+StatusOr<gateway::WriteRequest> ReadDeleteVectors(JsonReader* json);
+// Also reads "payload":{...}. The optional "key":"a.b" is the path at which to set it.
+StatusOr<gateway::WriteRequest> ReadSetPayload(JsonReader* json);
+StatusOr<gateway::WriteRequest> ReadOverwritePayload(JsonReader* json);
+// Also reads "keys":["a","b.c" ...].
+StatusOr<gateway::WriteRequest> ReadDeletePayload(JsonReader* json);
+StatusOr<gateway::WriteRequest> ReadClearPayload(JsonReader* json);
+
+// Parses a body that contains a single write.
+StatusOr<gateway::WriteRequest> ParseWrite(std::string_view body, WriteParser read);
+// Parses {"operations":[{"upsert":{...}},{"delete":{...}} ...]}. Each operation has the same format
+// as the body of its own route.
+StatusOr<std::vector<gateway::WriteRequest>> ParseOperations(std::string_view body,
+                                                             const Limits& limits);
+
+}  // namespace vectron::api::rest
