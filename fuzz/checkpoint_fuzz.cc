@@ -4,13 +4,16 @@
 #include <xxhash.h>
 
 #include <algorithm>
+#include <cmath>
 #include <cstring>
+#include <numeric>
 
 #include "base/check.h"
 #include "base/random.h"
 #include "fuzz_target.h"
 #include "index/checkpoint/checkpoint_format.h"
 #include "index/vector_index.h"
+#include "index/vector_source.h"
 
 // Property: any checkpoint file that loads successfully yields a working index.
 //
@@ -21,16 +24,55 @@ using namespace vectron::index;
 
 namespace {
 
-constexpr uint32_t kDimension = 3;
+// The bits of the byte that selects the index options. Bits 1 and 2 select the metric.
+constexpr uint8_t kNotQuantized = 1;
+constexpr uint8_t kOnDisk = 8;  // Overrides kNotQuantized, as in a shard.
+constexpr int kWidthShift = 4;  // Two bits that index kWidths.
+constexpr vectron::Quantization kWidths[] = {
+    vectron::Quantization::kSq8, vectron::Quantization::kRabitq1, vectron::Quantization::kRabitq2,
+    vectron::Quantization::kRabitq4};
+
+// An index needs this many vectors to have codes.
+constexpr size_t kTrainedCount = 1024;
+
+// Generates the vector of each label. As a source it ignores fingerprints, so that an index whose
+// labels or fingerprints were mutated can still be searched.
+class GeneratedVectors final : public VectorSource {
+ public:
+  explicit GeneratedVectors(uint8_t choice) : is_integral_(choice % 4 == 0) {}
+
+  void Generate(uint64_t label, std::span<float> vector) const {
+    vectron::Random random(label);
+    for (float& x : vector) {
+      x = is_integral_ ? static_cast<float>(random.Below(256) + 1)
+                       : static_cast<float>(random.Uniform());
+    }
+  }
+
+  vectron::StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t,
+                               std::span<float> vector) const override {
+    if (label.has_value()) Generate(*label, vector);
+    return label.has_value();
+  }
+
+ private:
+  const bool is_integral_;
+};
 
 IndexOptions OptionsOf(uint8_t choice) {
   IndexOptions options;
-  options.dimension = kDimension;
   options.metric = vectron::kMetrics[choice / 2 % 4];
-  options.quantization =
-      choice % 2 == 0 ? vectron::Quantization::kSq8 : vectron::Quantization::kNone;
+  options.quantization = kWidths[(choice >> kWidthShift) % 4];
+  // Low-bit codes need more than 64 dimensions.
+  options.dimension = vectron::IsLowBit(options.quantization) ? 65 : 3;
+  if (choice & kOnDisk) {
+    options.vector_source = std::make_shared<GeneratedVectors>(choice);
+  } else if (choice & kNotQuantized) {
+    options.quantization = vectron::Quantization::kNone;
+  }
   options.m = 2;
   options.ef_construction = 8;
+  options.scanned_components_max = 0;  // Otherwise such small indexes are always scanned.
   return options;
 }
 
@@ -81,7 +123,9 @@ std::string WithValidHashes(std::string file) {
 }
 
 void CheckIndexWorks(VectorIndex& index) {
-  const float query[kDimension] = {1, 2, 3};
+  index.FinishLoad();
+  std::vector<float> query(index.options().dimension);
+  std::iota(query.begin(), query.end(), 1.0f);
   const auto live = [&] {
     uint64_t count = 0;
     index.ForEachLive([&](Slot slot, uint64_t) {
@@ -98,6 +142,14 @@ void CheckIndexWorks(VectorIndex& index) {
     const auto hits = index.Search(query, options);
     VECTRON_CHECK(hits.ok() && hits->size() == index.Stats().live_count);
   }
+  // A small k makes the search use the error bounds of the codes.
+  for (const FilterPlan plan : {FilterPlan::kAuto, FilterPlan::kScan}) {
+    for (const bool rescore : {false, true}) {
+      const auto hits = index.Search(query, {.k = 2, .rescore = rescore, .filter_plan = plan});
+      VECTRON_CHECK(hits.ok() && hits->size() == std::min<uint64_t>(2, index.Stats().live_count));
+      for (const Hit& hit : *hits) VECTRON_CHECK(std::isfinite(hit.distance));
+    }
+  }
   VECTRON_CHECK(index.Put(query, 7).ok());
   while (index.LinkPending(100) > 0) {
   }
@@ -113,21 +165,20 @@ void CheckIndexWorks(VectorIndex& index) {
   VECTRON_CHECK(copy.ok() && (*copy)->Stats().live_count == index.Stats().live_count);
 }
 
-// Returns the checkpoint of an index that has deleted, linked and unindexed vectors.
-std::string CheckpointOf(uint8_t choice, size_t count) {
+// Returns the checkpoint of an index that has deleted, linked and unindexed vectors. It keeps only
+// `kept_count` of its `count` vectors, which makes a small checkpoint that still has codes.
+std::string CheckpointOf(uint8_t choice, size_t count, size_t kept_count) {
   const auto index = VectorIndex::Create(OptionsOf(choice));
   VECTRON_CHECK(index.ok());
-  vectron::Random random(count);
+  std::vector<float> vector((*index)->options().dimension);
+  std::vector<Slot> slots;
   for (size_t i = 0; i < count; ++i) {
-    float vector[kDimension];
-    for (float& x : vector) {
-      x = choice % 4 == 0 ? static_cast<float>(random.Below(256) + 1)
-                          : static_cast<float>(random.Uniform());
-    }
-    const auto slot = (*index)->Put(vector, i);
-    VECTRON_CHECK(slot.ok());
-    if (i == count / 2) (*index)->LinkPending(count);
-    if (i % 5 == 4) (*index)->Delete(*slot);
+    GeneratedVectors(choice).Generate(i, vector);
+    slots.push_back((*index)->Put(vector, i).value());
+  }
+  (*index)->LinkPending(kept_count / 2 + 1);
+  for (size_t i = 0; i < count; ++i) {
+    if (i >= kept_count || i % 5 == 4) (*index)->Delete(slots[i]);
   }
   MemoryFile file("");
   VECTRON_CHECK((*index)->WriteCheckpoint(*(*index)->TakeSnapshot(), file.path(), 0).ok());
@@ -146,15 +197,17 @@ void FuzzOne(std::string_view input) {
 
 std::vector<std::string> FuzzSeeds() {
   std::vector<std::string> seeds;
-  for (const uint8_t choice : {0, 1, 2, 3, 4, 5, 6, 7}) {
-    for (const size_t count : {0, 3, 40}) {
-      for (const char hashes : {0, 1, 2, 3}) {
-        seeds.push_back(std::string{static_cast<char>(choice), hashes} +
-                        CheckpointOf(choice, count));
-      }
+  const auto add = [&](int choice, size_t count, size_t kept_count, char variant_count) {
+    const std::string file = CheckpointOf(static_cast<uint8_t>(choice), count, kept_count);
+    for (char hashes = 0; hashes < variant_count; ++hashes) {
+      seeds.push_back(std::string{static_cast<char>(choice), hashes} + file);
     }
+  };
+  for (int choice = 0; choice < 2 * kOnDisk; ++choice) {
+    for (const size_t count : {0, 3, 40}) add(choice, count, count, 4);
   }
-  // An index needs more vectors than the seeds above to have quantized codes.
-  seeds.push_back(std::string("\0\1", 2) + CheckpointOf(0, 1300));
+  // Every width and metric, in memory and on disk.
+  for (int choice = 0; choice < 4 << kWidthShift; choice += 2) add(choice, kTrainedCount, 20, 4);
+  add(0, kTrainedCount, kTrainedCount, 2);
   return seeds;
 }
