@@ -24,7 +24,7 @@ namespace vectron::index {
 // once it is complete. The old generation is kept up to date until its last user has finished.
 // Retraining does not modify the graph. It affects the accuracy of the traversal, but never the
 // distances that a search returns. It is postponed while the new generation does not fit into the
-// memory limit.
+// memory limit. It is abandoned, and tried again later, if an on-disk vector cannot be read.
 //
 // Thread safety: only the apply thread calls Reserve and Encode. Any thread may call TrainIfDue,
 // and current() while holding an epoch guard.
@@ -95,7 +95,8 @@ class CodeStore {
   size_t EncodeRow(CodeSet& set, Slot slot, const float* vector) const;
   void EncodeInto(CodeSet& set, Slot slot, const float* vector) const;
   void CountOutOfRange(CodeSet& set, size_t out_of_range) const;
-  void EncodeAll(CodeSet& set, uint64_t slots) const;
+  // Returns false as soon as VectorStore::failed_read_count differs from `failed_read_count`.
+  bool EncodeAll(CodeSet& set, uint64_t slots, uint64_t failed_read_count) const;
   void DropUnused() ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);
 
   const Quantization quantization_;

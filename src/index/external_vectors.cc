@@ -51,6 +51,7 @@ bool ExternalVectors::TryRead(Slot slot, float* vector) const {
     FillCache(slot, vector);
     return true;
   }
+  if (!found.ok()) failed_read_count_.fetch_add(1, std::memory_order_relaxed);
   ThreadReadError().Update(found.status());
   if (label.has_value()) {
     ThreadReadError().Update(Internal(fmt::format("the vector of slot {} is not stored", slot)));

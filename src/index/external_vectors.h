@@ -51,6 +51,9 @@ class ExternalVectors {
   // errors, so Read substitutes an approximation and records the error instead. An operation that
   // must return exact results calls this before it starts and when it ends.
   static Status TakeError();
+  // Returns how many reads the source has failed, on all threads. A vector that no longer exists is
+  // not a failure.
+  uint64_t failed_read_count() const { return failed_read_count_.load(std::memory_order_relaxed); }
 
   uint64_t memory_bytes() const { return fingerprints_.memory_bytes() + cache_.memory_bytes(); }
 
@@ -69,6 +72,7 @@ class ExternalVectors {
   const Context context_;
   TypedSlabArray<uint64_t> fingerprints_;
   SlabArray cache_;
+  mutable std::atomic<uint64_t> failed_read_count_{0};
 };
 
 }  // namespace vectron::index

@@ -81,6 +81,10 @@ class VectorStore {
     scratch->resize(dimension_);
     return Vector(Row(slot), scratch->data());
   }
+  // See ExternalVectors::failed_read_count. Always 0 for vectors in memory.
+  uint64_t failed_read_count() const {
+    return external_ != nullptr ? external_->failed_read_count() : 0;
+  }
   // Compares two vectors bitwise.
   bool Equal(Slot a, Slot b) const;
   // Whether the row points directly to floats.

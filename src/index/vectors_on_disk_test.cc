@@ -4,6 +4,7 @@
 #include <map>
 
 #include "index/external_vectors.h"
+#include "index/hnsw_index.h"
 #include "index/testing/fixtures.h"
 
 namespace vectron::index {
@@ -23,6 +24,7 @@ struct FakeVectorSource final : VectorSource {
   StatusOr<bool> Read(std::optional<uint64_t> label, uint64_t fingerprint,
                       std::span<float> vector) const override {
     VECTRON_RETURN_IF_ERROR(error);
+    if (label.has_value() && label == unreadable_label) return Internal("I/O error");
     const auto it = label.has_value() ? vectors.find(*label) : vectors.end();
     if (it == vectors.end() || Fingerprint(it->second) != fingerprint) return false;
     std::copy(it->second.begin(), it->second.end(), vector.begin());
@@ -31,6 +33,7 @@ struct FakeVectorSource final : VectorSource {
 
   std::map<uint64_t, std::vector<float>> vectors;
   Status error;
+  std::optional<uint64_t> unreadable_label;
 };
 
 class VectorsOnDisk : public ::testing::Test {
@@ -185,6 +188,41 @@ TEST_F(VectorsOnDisk, DuplicateOfADeletedVectorHasExactDistance) {
   const std::vector<Hit> hits = SearchOrDie(*loaded, vectors[7], {.k = 100, .ef = 100});
   EXPECT_EQ(hits.front().label, 100u);
   EXPECT_EQ(hits.front().distance, 0);
+}
+
+TEST_F(VectorsOnDisk, ReadErrorDuringTrainingLeavesNoWrongCode) {
+  const auto index = testing::CreateOrDie(OnDisk());
+  const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
+  for (size_t i = 0; i < vectors.size(); ++i) {
+    source_->vectors[i] = vectors[i];
+    ASSERT_TRUE(index->Put(vectors[i], i).ok());
+  }
+  source_->unreadable_label = 500;
+  index->LinkPending(1);
+  source_->unreadable_label.reset();
+  index->LinkPending(1);
+  EXPECT_NE(static_cast<const HnswIndex&>(*index).core().codes.current(), nullptr);
+  EXPECT_EQ(SearchOrDie(*index, vectors[500], {.k = 1, .exact = true}).front().label, 500u);
+}
+
+TEST_F(VectorsOnDisk, SearchWithoutRescoringReadsNoVectors) {
+  for (const Metric metric : {Metric::kL2, Metric::kDot}) {
+    SCOPED_TRACE(MetricName(metric));
+    IndexOptions options = OnDisk(metric);
+    options.quantization = Quantization::kRabitq1;
+    source_->error = OkStatus();
+    const auto built = testing::CreateOrDie(options);
+    const Vectors vectors = ClusteredVectors(1100, kDiskDimension, 1);
+    Add(*built, vectors);
+    const auto index = Reload(*built, options);
+    // As on data for which the codes are too coarse.
+    const CodeSet& codes = *static_cast<const HnswIndex&>(*index).core().codes.current();
+    while (index->Stats().fallback_rate < 0.9) codes.fallback_tracker.RecordFallback(true);
+    source_->error = Internal("must not be read");
+    for (size_t i = 0; i < 3; ++i) {
+      EXPECT_EQ(index->Search(vectors[i], {.rescore = false}).status(), OkStatus());
+    }
+  }
 }
 
 TEST_F(VectorsOnDisk, SearchFailsIfAVectorCannotBeRead) {
