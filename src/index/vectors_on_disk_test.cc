@@ -191,7 +191,7 @@ TEST_F(VectorsOnDisk, DuplicateOfADeletedVectorHasExactDistance) {
 }
 
 TEST_F(VectorsOnDisk, ReadErrorDuringTrainingLeavesNoWrongCode) {
-  const auto index = testing::CreateOrDie(OnDisk());
+  const auto index = testing::CreateOrDie(OnDiskOptions());
   const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
   for (size_t i = 0; i < vectors.size(); ++i) {
     source_->vectors[i] = vectors[i];
@@ -208,7 +208,7 @@ TEST_F(VectorsOnDisk, ReadErrorDuringTrainingLeavesNoWrongCode) {
 TEST_F(VectorsOnDisk, SearchWithoutRescoringReadsNoVectors) {
   for (const Metric metric : {Metric::kL2, Metric::kDot}) {
     SCOPED_TRACE(MetricName(metric));
-    IndexOptions options = OnDisk(metric);
+    IndexOptions options = OnDiskOptions(metric);
     options.quantization = Quantization::kRabitq1;
     source_->error = OkStatus();
     const auto built = testing::CreateOrDie(options);
