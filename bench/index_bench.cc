@@ -1,6 +1,6 @@
-// Benchmarks the vector index against the system's hnswlib with the same data and parameters in
-// single_thread_qps run. Rounds alternate between the two so that background load affects both
-// equally. See README.md for usage.
+// Benchmarks the vector index against the system's hnswlib with the same data and parameters in one
+// run. Rounds alternate between the two so that background load affects both equally. See README.md
+// for usage.
 
 #include <fmt/format.h>
 
@@ -27,7 +27,7 @@ namespace vectron::bench {
 namespace {
 
 struct Arguments {
-  // Parallel lists with single_thread_qps entry per data set. If `metrics` is shorter, its last
+  // Parallel lists with one entry per data set. If `metrics` is shorter, its last
   // entry is repeated.
   std::vector<std::string> bases;
   std::vector<std::string> queries;
@@ -58,7 +58,7 @@ constexpr uint32_t kReportedEfs[] = {100, 512};
 constexpr size_t kSyntheticQueryCount = 1000;
 // Thread scaling is measured at the lowest ef that reaches this recall.
 constexpr double kScalingRecall = 0.95;
-// Duration of single_thread_qps throughput measurement. It is long enough to average out speed
+// Duration of one throughput measurement. It is long enough to average out speed
 // fluctuations on a shared machine.
 constexpr double kScalingSeconds = 1;
 constexpr int kScalingRounds = 9;
@@ -166,7 +166,7 @@ void MeasureThreadScaling(const Arguments& arguments, const DataSet& data,
                           std::vector<Contender>* contenders) {
   const ClockType clock_type = arguments.cpu_time ? ClockType::kProcess : ClockType::kWall;
   std::vector<std::vector<double>> single_thread_qps(contenders->size());
-  std::vector<std::vector<double>> many(contenders->size());
+  std::vector<std::vector<double>> multi_thread_qps(contenders->size());
   std::vector<std::vector<double>> ratio(contenders->size());
   for (Contender& contender : *contenders) {
     for (const SweepPoint& point : contender.points) {
@@ -178,14 +178,15 @@ void MeasureThreadScaling(const Arguments& arguments, const DataSet& data,
   for (int round = 0; round < kScalingRounds; ++round) {
     for (size_t c = 0; c < contenders->size(); ++c) {
       single_thread_qps[c].push_back(MeasureQps(1, clock_type, data, (*contenders)[c]));
-      many[c].push_back(MeasureQps(arguments.search_threads, clock_type, data, (*contenders)[c]));
-      ratio[c].push_back(many[c].back() / single_thread_qps[c].back());
+      multi_thread_qps[c].push_back(
+          MeasureQps(arguments.search_threads, clock_type, data, (*contenders)[c]));
+      ratio[c].push_back(multi_thread_qps[c].back() / single_thread_qps[c].back());
     }
   }
   for (size_t c = 0; c < contenders->size(); ++c) {
     ThreadScaling& scaling = (*contenders)[c].threads;
     scaling.single_thread_qps = Median(single_thread_qps[c]);
-    scaling.multi_thread_qps = Median(many[c]);
+    scaling.multi_thread_qps = Median(multi_thread_qps[c]);
     scaling.ratio = Median(ratio[c]);
   }
 }
@@ -198,9 +199,7 @@ struct DataSetSource {
 StatusOr<std::vector<DataSetSource>> SourcesOf(const Arguments& arguments) {
   const std::vector<std::string>& bases = arguments.bases;
   if (bases.size() != arguments.queries.size() || arguments.truths.size() > bases.size()) {
-    return InvalidArgument(
-        "each --base needs single_thread_qps --queries and at most single_thread_qps "
-        "--groundtruth");
+    return InvalidArgument("each --base needs one --queries and at most one --groundtruth");
   }
   if (bases.empty() && arguments.kinds.empty()) return InvalidArgument("specify --base or --kind");
   if (bases.empty() && !arguments.metrics.empty()) {
@@ -291,7 +290,7 @@ Status Run(Arguments arguments) {
   arguments.build.clock_type = arguments.cpu_time ? ClockType::kProcess : ClockType::kWall;
   VECTRON_ASSIGN_OR_RETURN(const std::vector<DataSetSource> sources, SourcesOf(arguments));
   // Write the file up front to detect a bad path before a run that takes minutes, and again after
-  // each data set in case the next single_thread_qps fails.
+  // each data set in case the next one fails.
   std::vector<IndexReport> reports;
   VECTRON_RETURN_IF_ERROR(WriteJson(arguments, reports));
   for (const DataSetSource& source : sources) {

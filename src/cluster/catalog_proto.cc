@@ -197,12 +197,12 @@ Tombstone FromProto(const pb::Tombstone& in) {
 
 void ToProto(const StoreGeneration& generation, pb::StoreGeneration* out) {
   out->set_number(generation.number);
-  out->set_mark(generation.nonce);
-  out->set_previous_mark(generation.previous_nonce);
+  out->set_nonce(generation.nonce);
+  out->set_previous_nonce(generation.previous_nonce);
 }
 
 StoreGeneration FromProto(const pb::StoreGeneration& in) {
-  return {in.number(), in.mark(), in.previous_mark()};
+  return {in.number(), in.nonce(), in.previous_nonce()};
 }
 
 void ToProto(const VersionRange& versions, pb::VersionRange* out) {
