@@ -113,10 +113,10 @@ std::string ServerResponses(bool with_message) {
 void FuzzOne(std::string_view input) {
   Client client;
   client.Send();
-  size_t step = 1 + input.size();
-  if (!input.empty()) step = 1 + static_cast<unsigned char>(input.back()) * 4;
-  for (size_t at = 0; at < input.size(); at += step) {
-    if (!client.Receive(input.substr(at, step))) return;
+  size_t chunk_size = 1 + input.size();
+  if (!input.empty()) chunk_size = 1 + static_cast<unsigned char>(input.back()) * 4;
+  for (size_t at = 0; at < input.size(); at += chunk_size) {
+    if (!client.Receive(input.substr(at, chunk_size))) return;
     client.Send();
   }
 }

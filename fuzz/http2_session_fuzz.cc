@@ -121,9 +121,10 @@ class Server {
 void FuzzOne(std::string_view input) {
   Server server;
   // The input also selects the chunk size, which must not affect the outcome.
-  size_t step = 1 + input.size();
-  if (!input.empty()) step = 1 + static_cast<unsigned char>(input.back()) * 4;
-  for (size_t at = 0; at < input.size(); at += step) server.Receive(input.substr(at, step));
+  size_t chunk_size = 1 + input.size();
+  if (!input.empty()) chunk_size = 1 + static_cast<unsigned char>(input.back()) * 4;
+  for (size_t at = 0; at < input.size(); at += chunk_size)
+    server.Receive(input.substr(at, chunk_size));
 }
 
 std::vector<std::string> FuzzSeeds() {
@@ -149,13 +150,13 @@ std::vector<std::string> FuzzSeeds() {
   }
   {
     Http2Peer peer;
-    auto others = headers;
-    others.emplace_back("grpc-timeout", "5S");
-    others.emplace_back("grpc-encoding", "gzip");
-    others.emplace_back("user-agent", "fuzz");
-    peer.Request(others, std::string("\1\0\0\0\3abc", 8));
-    others[0].second = "GET";
-    peer.Request(others, "");
+    auto extended_headers = headers;
+    extended_headers.emplace_back("grpc-timeout", "5S");
+    extended_headers.emplace_back("grpc-encoding", "gzip");
+    extended_headers.emplace_back("user-agent", "fuzz");
+    peer.Request(extended_headers, std::string("\1\0\0\0\3abc", 8));
+    extended_headers[0].second = "GET";
+    peer.Request(extended_headers, "");
     seeds.push_back(peer.TakeOutput());
   }
   {

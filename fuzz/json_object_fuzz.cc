@@ -12,29 +12,30 @@ constexpr vectron::JsonLimits kLimits{.bytes_max = 1 << 16, .depth_max = 32};
 
 void FuzzOne(std::string_view input) {
   if (!vectron::ValidateJsonObject(input, kLimits).ok()) return;
-  constexpr vectron::JsonLimits kLarger{.bytes_max = 1 << 20, .depth_max = 40};
+  constexpr vectron::JsonLimits kResultLimits{.bytes_max = 1 << 20, .depth_max = 40};
   for (const std::string_view patch : {"{}", R"({"a":1,"b":{"c":[2]}})", R"({"a":null})"}) {
     const auto merged = vectron::MergeJsonObjects(input, patch);
     VECTRON_CHECK(merged.ok());
-    VECTRON_CHECK(vectron::ValidateJsonObject(*merged, kLarger).ok());
+    VECTRON_CHECK(vectron::ValidateJsonObject(*merged, kResultLimits).ok());
     const auto removed = vectron::RemoveJsonKeys(*merged, {"a", "b", ""});
     VECTRON_CHECK(removed.ok());
-    VECTRON_CHECK(vectron::ValidateJsonObject(*removed, kLarger).ok());
+    VECTRON_CHECK(vectron::ValidateJsonObject(*removed, kResultLimits).ok());
   }
   for (const std::string_view path : {"a", "a.a[0].b", "a[1]", "b.\"c d\"", "a[].a"}) {
     const vectron::PayloadPath parsed = *vectron::PayloadPath::Parse(path);
-    const auto merged = vectron::MergeIntoPayload(input, parsed, R"({"a":1,"b":null})",
-                                                  vectron::NullMember::kRemoves, kLarger.bytes_max);
+    const auto merged =
+        vectron::MergeIntoPayload(input, parsed, R"({"a":1,"b":null})",
+                                  vectron::NullMember::kRemoves, kResultLimits.bytes_max);
     VECTRON_CHECK(merged.ok());
-    VECTRON_CHECK(vectron::ValidateJsonObject(*merged, kLarger).ok());
+    VECTRON_CHECK(vectron::ValidateJsonObject(*merged, kResultLimits).ok());
     for (const auto& part : {vectron::RemoveFromPayload(*merged, {&parsed, 1}),
                              vectron::SelectFromPayload(*merged, {&parsed, 1})}) {
       VECTRON_CHECK(part.ok() && part->size() <= merged->size());
-      VECTRON_CHECK(vectron::ValidateJsonObject(*part, kLarger).ok());
+      VECTRON_CHECK(vectron::ValidateJsonObject(*part, kResultLimits).ok());
     }
   }
   const auto self = vectron::MergeJsonObjects(input, input);
-  VECTRON_CHECK(self.ok() && vectron::ValidateJsonObject(*self, kLarger).ok());
+  VECTRON_CHECK(self.ok() && vectron::ValidateJsonObject(*self, kResultLimits).ok());
 }
 
 std::vector<std::string> FuzzSeeds() {

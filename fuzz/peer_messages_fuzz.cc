@@ -23,13 +23,13 @@ using vectron::testing::AnyValue;
 namespace cluster = vectron::cluster;
 
 template <typename T>
-void Read(std::string_view bytes) {
+void CheckRoundTrip(std::string_view bytes) {
   const StatusOr<T> value = cluster::Decode<T>(bytes);
   if (!value.ok()) return;
   const std::string reencoded = cluster::Encode(*value);
-  const StatusOr<T> same = cluster::Decode<T>(reencoded);
+  const StatusOr<T> round_trip = cluster::Decode<T>(reencoded);
   // Compare only sizes, because the order of map entries may vary.
-  VECTRON_CHECK(same.ok() && cluster::Encode(*same).size() == reencoded.size());
+  VECTRON_CHECK(round_trip.ok() && cluster::Encode(*round_trip).size() == reencoded.size());
 }
 
 // Splits `bytes` at every 0xff and reads the parts as a stream of frames.
@@ -63,7 +63,7 @@ struct Kind {
 
 template <typename T>
 constexpr Kind KindOf() {
-  return {Read<T>, [](uint64_t seed) { return cluster::Encode(AnyValue<T>(seed)); }};
+  return {CheckRoundTrip<T>, [](uint64_t seed) { return cluster::Encode(AnyValue<T>(seed)); }};
 }
 
 constexpr std::array kKinds = {

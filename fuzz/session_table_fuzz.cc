@@ -13,7 +13,7 @@ using vectron::consensus::SessionTable;
 
 namespace {
 
-std::string_view Take(std::string_view* input) {
+std::string_view TakeLengthPrefixed(std::string_view* input) {
   if (input->empty()) return {};
   const size_t size = static_cast<unsigned char>(input->front());
   const std::string_view prefix = input->substr(1, size);
@@ -21,7 +21,7 @@ std::string_view Take(std::string_view* input) {
   return prefix;
 }
 
-void Append(std::string_view bytes, std::string* out) {
+void AppendLengthPrefixed(std::string_view bytes, std::string* out) {
   VECTRON_CHECK(bytes.size() < 256);
   out->push_back(static_cast<char>(bytes.size()));
   out->append(bytes);
@@ -30,8 +30,8 @@ void Append(std::string_view bytes, std::string* out) {
 std::string Serialize(const SessionTable& table) {
   std::string out;
   for (const auto& change : table.Dump()) {
-    Append(change.key, &out);
-    Append(*change.value, &out);
+    AppendLengthPrefixed(change.key, &out);
+    AppendLengthPrefixed(*change.value, &out);
   }
   return out;
 }
@@ -41,8 +41,8 @@ std::string Serialize(const SessionTable& table) {
 void FuzzOne(std::string_view input) {
   SessionTable table;
   while (!input.empty()) {
-    const std::string_view key = Take(&input);
-    if (!table.Load(key, Take(&input)).ok()) return;
+    const std::string_view key = TakeLengthPrefixed(&input);
+    if (!table.Load(key, TakeLengthPrefixed(&input)).ok()) return;
   }
   if (!table.FinishLoad().ok()) return;
   SessionTable copy;
