@@ -17,10 +17,16 @@ std::unique_ptr<ExternalVectors> IndexCore::MakeExternalVectors() const {
 }
 
 void IndexCore::SubstituteVector(Slot slot, float* vector) const {
+  constexpr uint64_t kTriesMax = 64;
+  // Searches reach duplicates through the head of their chain, so a deleted head must stay exact.
+  Slot duplicate = graph.NextDuplicate(slot);
+  for (uint64_t i = 0; i < kTriesMax && duplicate != kNoSlot; ++i) {
+    if (live.Test(duplicate) && external->TryRead(duplicate, vector)) return;
+    duplicate = graph.NextDuplicate(duplicate);
+  }
   if (const CodeSet* set = codes.current()) return set->quantizer->Decode(set->Row(slot), vector);
   // There are no codes to decode yet. The result may be used to train the quantizer, so substitute
   // another live vector, and use zeros only if none can be read.
-  constexpr uint64_t kTriesMax = 64;
   const uint64_t count = SlotCount();
   for (uint64_t i = 1; i < std::min(count, kTriesMax); ++i) {
     const auto other =

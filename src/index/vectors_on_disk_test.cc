@@ -190,6 +190,20 @@ TEST_F(VectorsOnDisk, DuplicateOfADeletedVectorHasExactDistance) {
   EXPECT_EQ(hits.front().distance, 0);
 }
 
+TEST_F(VectorsOnDisk, DuplicatesOfDeletedVectorsAreFoundAfterTraining) {
+  auto index = testing::CreateOrDie(OnDiskOptions());
+  const Vectors vectors = ClusteredVectors(1500, kDiskDimension, 1);
+  const auto first = vectors.begin();
+  const std::vector<Slot> slots = Add(*index, Vectors(first, first + 500));
+  Add(*index, Vectors(first, first + 10), vectors.size());
+  for (size_t i = 0; i < 10; ++i) Remove(*index, slots[i]);
+  index = Reload(*index, OnDiskOptions());  // Empties the cache.
+  Add(*index, Vectors(first + 500, vectors.end()), 500);
+  for (size_t i = 0; i < 10; ++i) {
+    EXPECT_EQ(SearchOrDie(*index, vectors[i], {}).front().label, vectors.size() + i);
+  }
+}
+
 TEST_F(VectorsOnDisk, ReadErrorDuringTrainingLeavesNoWrongCode) {
   const auto index = testing::CreateOrDie(OnDiskOptions());
   const Vectors vectors = ClusteredVectors(kDiskCount, kDiskDimension, 1);
