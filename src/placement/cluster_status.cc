@@ -36,7 +36,7 @@ cluster::ClusterStatus::Group DescribeGroup(const ClusterView::Group& group) {
   cluster::ClusterStatus::Group out;
   out.group = group.group;
   out.epoch.conf_version = group.conf_version;
-  out.replica_count = group.size;
+  out.replica_count = group.target_size;
   if (!group.is_placement()) {
     out.collection = group.collection->config.name;
     out.epoch = group.shard->epoch;

@@ -37,7 +37,7 @@ size_t ClusterView::Group::live_voter_count() const {
 bool ClusterView::Group::has_quorum_after_change() const {
   int margin = 0;
   for (const Replica& replica : replicas) {
-    if (!replica.is_leaving()) margin += replica.lost ? -1 : 1;
+    if (!replica.is_leaving()) margin += replica.needs_replacement ? -1 : 1;
   }
   return margin > 0;
 }
@@ -85,13 +85,13 @@ void ClusterView::AddPlacement(const PlacementLeadership& leadership) {
   Group& group = groups_.emplace_back();
   group.group = kPlacementGroup;
   group.conf_version = catalog_->placement.conf_version;
-  group.size = catalog_->placement_size == 0 ? kPlacementSizeDefault : catalog_->placement_size;
+  group.target_size = catalog_->placement_size == 0 ? kPlacementSizeDefault : catalog_->placement_size;
   for (const cluster::ShardReplica& info : catalog_->placement.replicas) {
     Replica& replica = group.replicas.emplace_back();
     replica.info = info;
     replica.node = IndexOf(info.node);
     replica.live = nodes_[replica.node].alive;
-    replica.lost = nodes_[replica.node].dead;
+    replica.needs_replacement = nodes_[replica.node].dead;
     if (info.node == leadership.node && !replica.is_leaving()) {
       group.leader = Leader{group.replicas.size() - 1, leadership.term, leadership.conf_version,
                             leadership.applied};
@@ -107,7 +107,7 @@ void ClusterView::AddShard(const cluster::CollectionInfo& collection,
   group.collection = &collection;
   group.shard = &shard;
   group.conf_version = shard.epoch.conf_version;
-  group.size = collection.config.replication_factor;
+  group.target_size = collection.config.replication_factor;
   group.replicas.reserve(shard.replicas.size());
   for (const cluster::ShardReplica& info : shard.replicas) {
     Replica& replica = group.replicas.emplace_back();
@@ -118,7 +118,7 @@ void ClusterView::AddShard(const cluster::CollectionInfo& collection,
     replica.previous_report = liveness.PreviousReportOf(shard.id, info);
     const bool failed = replica.report != nullptr && !replica.report->failure.empty();
     replica.live = node.alive && !failed;
-    replica.lost = node.dead || (failed && liveness.FailureDuration(shard.id, info, now) >=
+    replica.needs_replacement = node.dead || (failed && liveness.FailureDuration(shard.id, info, now) >=
                                                options.failed_after);
     if (!replica.is_leaving()) ++node.replica_count;
     if (info.state == cluster::ReplicaState::kJoining) ++node.joining_count;

@@ -70,7 +70,7 @@ void PlacementMetrics::UpdateShards(const ClusterView& view, const Plan& plan, D
     change_count += group.is_changing() ? 1 : 0;
     if (group.is_placement()) continue;
     leaderless += group.leader.has_value() ? 0 : 1;
-    missing += group.size - std::min<size_t>(group.size, group.live_voter_count());
+    missing += group.target_size - std::min<size_t>(group.target_size, group.live_voter_count());
   }
   shards_leaderless_.Set(static_cast<double>(leaderless));
   replicas_missing_.Set(static_cast<double>(missing));

@@ -79,7 +79,7 @@ class Planner {
     } else if (!RepairChange(group)) {
       const bool is_progressing =
           std::none_of(group.replicas.begin(), group.replicas.end(), [](const Replica& replica) {
-            return replica.lost && replica.info.state == cluster::ReplicaState::kJoining;
+            return replica.needs_replacement && replica.info.state == cluster::ReplicaState::kJoining;
           });
       changing_count_ += is_progressing ? 1 : 0;
     }
@@ -95,11 +95,11 @@ class Planner {
       has_live_leaving_replica |= replica.is_leaving() && replica.live;
     }
     for (const Replica& replica : group.replicas) {
-      if (replica.is_member() && replica.lost && !group.has_quorum_after_change() &&
+      if (replica.is_member() && replica.needs_replacement && !group.has_quorum_after_change() &&
           ReinstateLeavingReplica(group, &change)) {
         Remove(replica, &change);
       }
-      if (replica.info.state != cluster::ReplicaState::kJoining || !replica.lost) continue;
+      if (replica.info.state != cluster::ReplicaState::kJoining || !replica.needs_replacement) continue;
       const bool replaced = AddReplacementFor(replica, group, &change);
       // If a candidate node exists but is busy, wait until it is available.
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
@@ -128,12 +128,12 @@ class Planner {
 
   void ReplaceLostReplicas(const Group& group) {
     if (std::none_of(group.replicas.begin(), group.replicas.end(),
-                     [](const Replica& replica) { return replica.lost; })) {
+                     [](const Replica& replica) { return replica.needs_replacement; })) {
       return;
     }
     Change change(group);
     for (const Replica& replica : group.replicas) {
-      if (!replica.lost) continue;
+      if (!replica.needs_replacement) continue;
       const ClusterView::Node& node = view_.nodes()[replica.node];
       const bool is_permanent = !node.dead || node.info->state == cluster::NodeState::kRemoved;
       const bool replaced = AddReplacementFor(replica, group, &change);
@@ -154,15 +154,15 @@ class Planner {
 
   void Resize(const Group& group) {
     const size_t count = group.replicas.size();
-    if (count > group.size) return Shrink(group);
-    if (count == group.size) return;
+    if (count > group.target_size) return Shrink(group);
+    if (count == group.target_size) return;
     const size_t available_count = count + selector_.CountCandidates(group);
-    const size_t target = AchievableSize(group.size, available_count);
-    if (target < group.size && !group.is_placement()) {
+    const size_t target = AchievableSize(group.target_size, available_count);
+    if (target < group.target_size && !group.is_placement()) {
       ReportBlocked(group,
-                    fmt::format("has {} of {} replicas: {} more {} needed", count, group.size,
-                                group.size - available_count,
-                                group.size - available_count == 1 ? "worker is" : "workers are"));
+                    fmt::format("has {} of {} replicas: {} more {} needed", count, group.target_size,
+                                group.target_size - available_count,
+                                group.target_size - available_count == 1 ? "worker is" : "workers are"));
     }
     if (target <= count || count + selector_.CountAvailableNow(group) < target) return;
     Change change(group);
@@ -176,7 +176,7 @@ class Planner {
     Change change(group);
     std::vector<const Replica*> victims;
     for (const Replica& replica : group.replicas) victims.push_back(&replica);
-    while (change.target_nodes.size() > group.size) {
+    while (change.target_nodes.size() > group.target_size) {
       const auto cost = [&](const Replica* replica) {
         const ClusterView::Node& node = view_.nodes()[replica->node];
         const bool is_leader = replica == &group.replicas[group.leader->replica];
