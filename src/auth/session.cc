@@ -340,7 +340,7 @@ void Session::WriteTenantPoints(std::string collection, WriteOp op, const std::v
         "a tenant credential can use a write session only to upsert points or update vectors"));
   }
   options.origin = RequestOptions::Origin::kFilteredWrite;
-  gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);
+  gateway::EnsureSnapshot(gateway::CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   auto write = [self = shared_from_this(), collection, op = std::move(op), ids, options,
                 done = std::move(done)](const StatusOr<gateway::RecordsReport>& own) mutable {
     if (!own.ok()) return done(own.status());

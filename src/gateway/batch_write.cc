@@ -78,7 +78,7 @@ void RunWrite(Gateway* gateway, std::string collection, WriteRequest request,
 void RunWrites(Gateway* gateway, std::string collection, std::vector<WriteRequest> requests,
                RequestOptions options, Callback<BatchReport> done, CallbackWrapper wrap_callback) {
   options.write_session = {};
-  EnsureSnapshot(CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);
+  EnsureSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   ContinueBatch(std::make_shared<Batch>(Batch{gateway, std::move(collection), std::move(requests),
                                               std::move(options), std::move(done),
                                               std::move(wrap_callback)}));

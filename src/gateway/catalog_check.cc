@@ -28,7 +28,7 @@ void ConfirmWithPlacement(Core* core, std::shared_ptr<CatalogSnapshot> catalog, 
                  [catalog = std::move(catalog),
                   done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
                    if (!map.ok()) return done(map.status());
-                   done(catalog->Replace(*std::move(map)));
+                   done(catalog->SetCurrentMap(*std::move(map)));
                  });
 }
 
@@ -108,11 +108,11 @@ class MapWaiter : public std::enable_shared_from_this<MapWaiter> {
 void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& options,
                    Deadline deadline, Callback<bool> done) {
   const CachedMap cached = core->routing().Cached();
-  if (options.catalog->Advance(name, cached)) return done(true);
+  if (options.catalog->TrySetNewerMap(name, cached)) return done(true);
   auto on_probed = [core, name, options, deadline, cached,
                     done = std::move(done)](bool is_admitted) mutable {
     if (is_admitted) {
-      options.catalog->Reset(cached);
+      options.catalog->SetCachedMap(cached);
       options.catalog->Confirm(name);
       return done(true);
     }
@@ -120,7 +120,7 @@ void RenewSnapshot(Core* core, const std::string& name, const RequestOptions& op
                    done = std::move(done)](StatusOr<cluster::ClusterMapPtr> map) mutable {
       if (!map.ok()) return done(map.status());
       if (*map == nullptr) return RenewSnapshot(core, name, options, deadline, std::move(done));
-      done(options.catalog->Replace(*std::move(map)));
+      done(options.catalog->SetCurrentMap(*std::move(map)));
     };
     std::make_shared<MapWaiter>(core, cached, std::move(on_map))->Start(deadline);
   };

@@ -5,10 +5,11 @@
 namespace vectron::gateway {
 namespace {
 
-// A map that shows a pending change passes the shards' fence both before and after the change
-// commits, so the shards cannot confirm that it is current. The exception is a settings change,
-// which raises the fence a second time before it is acknowledged, so that the shards reject that
-// map.
+// Returns true if requests may be routed with the cached map. A shard detects an outdated map by
+// rejecting versions below its fence. A map that shows a pending change still passes the fence
+// after that change commits, so the gateway must reread the map from placement. If placement is
+// down and only settings are changing, the cached map is safe: the fence is raised again, above
+// this map's version, before the change is acknowledged.
 bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
   return pending_scope == FenceScope::kNone ||
          (pending_scope == FenceScope::kSettings && cached.is_placement_down);
@@ -17,9 +18,10 @@ bool IsUsable(FenceScope pending_scope, const CachedMap& cached) {
 }  // namespace
 
 FenceScope PendingChangeScope(const cluster::CollectionInfo& collection, const std::string& name) {
-  const FenceScope rerouting_scope =
+  const FenceScope scope_that_unbinds_name =
       collection.config.name == name ? FenceScope::kAll : FenceScope::kAliases;
-  if (ScopeIncludes(collection.pending_change_scope, rerouting_scope)) return FenceScope::kAll;
+  if (ScopeIncludes(collection.pending_change_scope, scope_that_unbinds_name))
+    return FenceScope::kAll;
   return ScopeIncludes(collection.pending_change_scope, FenceScope::kSettings)
              ? FenceScope::kSettings
              : FenceScope::kNone;
@@ -45,8 +47,8 @@ CatalogSnapshot::Resolution CatalogSnapshot::Resolve(const std::string& name,
 
 void CatalogSnapshot::Confirm(const std::string& name) {
   MutexLock lock(mutex_);
-  Track(name).is_admitted = true;
-  if (pin_ == Pin::kOnceConfirmed) pin_ = Pin::kAlways;
+  Track(name).is_confirmed_by_shard = true;
+  if (pin_ == Pin::kAfterFirstConfirmation) pin_ = Pin::kAlways;
 }
 
 void CatalogSnapshot::Invalidate() {
@@ -54,7 +56,7 @@ void CatalogSnapshot::Invalidate() {
   state_ = State::kInvalid;
 }
 
-bool CatalogSnapshot::Replace(cluster::ClusterMapPtr map) {
+bool CatalogSnapshot::SetCurrentMap(cluster::ClusterMapPtr map) {
   MutexLock lock(mutex_);
   const bool has_changed =
       state_ == State::kInvalid || cached_.map == nullptr || cached_.map->version != map->version;
@@ -63,23 +65,23 @@ bool CatalogSnapshot::Replace(cluster::ClusterMapPtr map) {
   return has_changed;
 }
 
-void CatalogSnapshot::Reset(CachedMap cached) {
+void CatalogSnapshot::SetCachedMap(CachedMap cached) {
   MutexLock lock(mutex_);
   if (cached.map != cached_.map) {
-    for (Name& name : names_) name.is_admitted = false;
+    for (Name& name : names_) name.is_confirmed_by_shard = false;
   }
   cached_ = std::move(cached);
   state_ = State::kCached;
 }
 
-bool CatalogSnapshot::Advance(const std::string& name, const CachedMap& cached) {
+bool CatalogSnapshot::TrySetNewerMap(const std::string& name, const CachedMap& cached) {
   {
     MutexLock lock(mutex_);
     if (!cached.Supersedes(cached_)) return false;
   }
   const CollectionView view = FindCollectionInMap(cached.map, name);
   if (!view || !IsUsable(PendingChangeScope(*view.info, name), cached)) return false;
-  Reset(cached);
+  SetCachedMap(cached);
   return true;
 }
 
@@ -109,7 +111,7 @@ CatalogSnapshot::Name& CatalogSnapshot::Track(const std::string& name) {
 }
 
 bool CatalogSnapshot::IsConfirmed(const Name& name) const {
-  return state_ == State::kCurrent || (state_ == State::kCached && name.is_admitted);
+  return state_ == State::kCurrent || (state_ == State::kCached && name.is_confirmed_by_shard);
 }
 
 }  // namespace vectron::gateway

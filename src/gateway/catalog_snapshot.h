@@ -26,9 +26,9 @@ class CatalogSnapshot {
  public:
   // When the snapshot becomes pinned, after which a stage may not replace an outdated map.
   enum class Pin {
-    kNever,          // A single operation, which can restart itself.
-    kOnceConfirmed,  // A sequence of writes. Only the first write can restart.
-    kAlways,         // A multi-stage read. Its owner restarts all stages.
+    kNever,                   // A single operation, which can restart itself.
+    kAfterFirstConfirmation,  // A sequence of writes. Only the first write can restart.
+    kAlways,                  // A multi-stage read. Its owner restarts all stages.
   };
 
   struct Resolution {
@@ -55,11 +55,12 @@ class CatalogSnapshot {
   void Invalidate();
   // Installs a map that was read from placement during the request, which confirms every name.
   // Returns true if work based on the previous map must be repeated.
-  bool Replace(cluster::ClusterMapPtr map);
+  bool SetCurrentMap(cluster::ClusterMapPtr map);
   // Installs another cached map, which shards must confirm. Earlier work must be repeated.
-  void Reset(CachedMap cached);
-  // Calls Reset and returns true if `cached` supersedes the snapshot and is usable for `name`.
-  bool Advance(const std::string& name, const CachedMap& cached);
+  void SetCachedMap(CachedMap cached);
+  // Calls SetCachedMap and returns true if `cached` supersedes the snapshot and is usable for
+  // `name`.
+  bool TrySetNewerMap(const std::string& name, const CachedMap& cached);
 
   bool is_pinned() const;
   bool is_invalid() const;
@@ -69,7 +70,7 @@ class CatalogSnapshot {
  private:
   struct Name {
     std::string text;
-    bool is_admitted = false;
+    bool is_confirmed_by_shard = false;
   };
 
   Name& Track(const std::string& name) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

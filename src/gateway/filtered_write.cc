@@ -192,7 +192,7 @@ void WriteByFilter(Gateway* gateway, std::string collection, WriteOp op, FilterR
   // Each page is a separate write.
   options.write_session = {};
   options.origin = RequestOptions::Origin::kFilteredWrite;
-  EnsureSnapshot(CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);
+  EnsureSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   std::make_shared<FilteredWrite>(gateway, std::move(collection), std::move(op), std::move(filter),
                                   std::move(options), std::move(done))
       ->Run();

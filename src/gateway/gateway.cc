@@ -311,7 +311,7 @@ void GatewayImpl::GetCollection(std::string name, Deadline deadline,
   Status status = ValidateCollectionName(name);
   if (!status.ok()) return reply(std::move(status));
   RequestOptions options{.deadline = ReadDeadline(deadline)};
-  EnsureSnapshot(CatalogSnapshot::Pin::kOnceConfirmed, &options.catalog);
+  EnsureSnapshot(CatalogSnapshot::Pin::kAfterFirstConfirmation, &options.catalog);
   Describe(name, std::move(options), std::move(reply));
 }
 

@@ -131,7 +131,7 @@ TEST_P(LowBitIndex, CheckpointRestoresTheSameCodesAndDetectsCorruption) {
       VectorIndex::Load(LowBitOptions(Quantization::kSq8, options_.metric), file.path()).ok());
 
   std::string content = testing::ReadFile(file.path());
-  content[sizeof(CheckpointHeader) + sizeof(BlockHeader) + sizeof(RangesPrefix) + 5] ^= 1;
+  content[sizeof(CheckpointHeader) + sizeof(BlockHeader) + sizeof(QuantizerHeader) + 5] ^= 1;
   const testing::TempFile corrupt;
   testing::WriteFile(corrupt.path(), content);
   EXPECT_EQ(ReasonOf(VectorIndex::Load(options_, corrupt.path()).status()), Reason::kCorruption);

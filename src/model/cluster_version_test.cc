@@ -27,7 +27,7 @@ TEST(ClusterVersionTest, NodesNeedOneCommonVersion) {
   }
 }
 
-TEST(ClusterVersionTest, NodeMustSupportAKnownClusterVersion) {
+TEST(ClusterVersionTest, NodeMustSupportClusterVersionUnlessUnknown) {
   for (const ClusterVersion version : {0u, 2u, 3u}) {
     EXPECT_TRUE(CheckSupports("a", {2, 3}, version).ok()) << version;
   }

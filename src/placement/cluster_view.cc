@@ -46,7 +46,7 @@ ClusterView::ClusterView(const Catalog& catalog, const Liveness& liveness, TimeP
                          const PlacementLeadership& leadership, const ViewOptions& options)
     : catalog_(&catalog) {
   AddNodes(liveness, now, leadership.node, options);
-  AddPlacement(leadership);
+  AddPlacementGroup(leadership);
   for (const auto& [name, collection] : catalog.collections) {
     for (const cluster::ShardInfo& shard : collection.shards) {
       AddShard(collection, shard, liveness, now, options);
@@ -81,11 +81,12 @@ void ClusterView::AddNodes(const Liveness& liveness, TimePoint now, NodeId self,
   }
 }
 
-void ClusterView::AddPlacement(const PlacementLeadership& leadership) {
+void ClusterView::AddPlacementGroup(const PlacementLeadership& leadership) {
   Group& group = groups_.emplace_back();
   group.group = kPlacementGroup;
   group.conf_version = catalog_->placement.conf_version;
-  group.target_size = catalog_->placement_size == 0 ? kPlacementSizeDefault : catalog_->placement_size;
+  group.target_size =
+      catalog_->placement_size == 0 ? kPlacementSizeDefault : catalog_->placement_size;
   for (const cluster::ShardReplica& info : catalog_->placement.replicas) {
     Replica& replica = group.replicas.emplace_back();
     replica.info = info;
@@ -118,8 +119,9 @@ void ClusterView::AddShard(const cluster::CollectionInfo& collection,
     replica.previous_report = liveness.PreviousReportOf(shard.id, info);
     const bool failed = replica.report != nullptr && !replica.report->failure.empty();
     replica.live = node.alive && !failed;
-    replica.needs_replacement = node.dead || (failed && liveness.FailureDuration(shard.id, info, now) >=
-                                               options.failed_after);
+    replica.needs_replacement =
+        node.dead ||
+        (failed && liveness.FailureDuration(shard.id, info, now) >= options.replace_failed_after);
     if (!replica.is_leaving()) ++node.replica_count;
     if (info.state == cluster::ReplicaState::kJoining) ++node.joining_count;
     const bool is_leader = replica.live && replica.report != nullptr && replica.report->is_leader;

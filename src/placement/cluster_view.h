@@ -26,7 +26,7 @@ struct ViewOptions {
   std::chrono::milliseconds repair_after{30'000};
   // A replica is replaced after it has reported a failure for this long. The delay lets transient
   // failures clear.
-  std::chrono::milliseconds failed_after{5'000};
+  std::chrono::milliseconds replace_failed_after{5'000};
 };
 
 // A point-in-time join of the desired state (the catalog) and the observed state (heartbeats), used
@@ -61,9 +61,10 @@ class ClusterView {
     size_t node = 0;  // index in nodes()
     const cluster::ReplicaReport* report = nullptr;
     const cluster::ReplicaReport* previous_report = nullptr;  // from the preceding heartbeat
-    bool live = false;  // its node is alive and has not reported a failure
-    bool lost = false;  // must be replaced: its node is dead or it has failed
+    bool live = false;               // its node is alive and has not reported a failure
+    bool needs_replacement = false;  // its node is dead, or it has failed for too long
 
+    // Neither joining nor leaving.
     bool is_member() const { return info.state == cluster::ReplicaState::kMember; }
     bool is_leaving() const { return info.state == cluster::ReplicaState::kLeaving; }
   };
@@ -80,7 +81,7 @@ class ClusterView {
     const cluster::CollectionInfo* collection = nullptr;  // null for the placement group
     const cluster::ShardInfo* shard = nullptr;
     uint64_t conf_version = 0;
-    uint32_t size = 0;  // desired replica count
+    uint32_t target_size = 0;  // desired replica count
     std::vector<Replica> replicas;
     std::optional<Leader> leader;
 
@@ -89,7 +90,7 @@ class ClusterView {
     // The number of current voters, as far as the catalog shows, and how many of them are live.
     size_t voter_count() const;
     size_t live_voter_count() const;
-    // Whether the replicas that are not `lost` form a majority of the target membership.
+    // Whether the replicas that need no replacement form a majority of the target membership.
     bool has_quorum_after_change() const;
   };
 
@@ -113,7 +114,7 @@ class ClusterView {
  private:
   size_t IndexOf(NodeId node) const;
   void AddNodes(const Liveness& liveness, TimePoint now, NodeId self, const ViewOptions& options);
-  void AddPlacement(const PlacementLeadership& leadership);
+  void AddPlacementGroup(const PlacementLeadership& leadership);
   void AddShard(const cluster::CollectionInfo& collection, const cluster::ShardInfo& shard,
                 const Liveness& liveness, TimePoint now, const ViewOptions& options);
 

@@ -146,12 +146,12 @@ Status Compaction::PurgeStore() {
   VECTRON_RETURN_IF_ERROR(WaitUntil(has_no_old_snapshot));
   for (const storage::Family family : {Store::kVectors, Store::kPoints, Store::kIdSets}) {
     if (family == Store::kVectors && garbage_.vector_count == 0) continue;
-    VECTRON_RETURN_IF_ERROR(database.Purge(family, cancelled_));
+    VECTRON_RETURN_IF_ERROR(database.PurgeDeletedValues(family, cancelled_));
   }
   // Reads in progress keep the replaced files on disk.
-  VECTRON_ASSIGN_OR_RETURN(std::set<std::string> remaining, database.ListUnusedFiles());
+  VECTRON_ASSIGN_OR_RETURN(std::set<std::string> remaining, database.ListNonLiveFiles());
   return WaitUntil([&]() -> StatusOr<bool> {
-    VECTRON_ASSIGN_OR_RETURN(const std::set<std::string> unused, database.ListUnusedFiles());
+    VECTRON_ASSIGN_OR_RETURN(const std::set<std::string> unused, database.ListNonLiveFiles());
     std::erase_if(remaining, [&](const std::string& path) { return !unused.contains(path); });
     return remaining.empty();
   });

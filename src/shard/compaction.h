@@ -24,8 +24,8 @@ class Compaction {
   Compaction(Shard* shard, std::atomic<bool>* cancelled);
 
   // Takes time proportional to the shard's size. Returns CANCELLED if cancelled, DISK_FULL if there
-  // is no space for one step (see Database::Purge), and UNAVAILABLE during log replay or if a
-  // snapshot replaces the state.
+  // is no space for one step (see Database::PurgeDeletedValues), and UNAVAILABLE during log replay
+  // or if a snapshot replaces the state.
   Status Run();
   // The last log entry covered, valid after Run. The shard is durable at least up to this index.
   LogIndex index() const { return log_index_; }

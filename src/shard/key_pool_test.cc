@@ -100,7 +100,7 @@ TEST(KeyPoolTest, SerializeReturnsStateAtFreeze) {
 TEST(KeyPoolTest, LoadRejectsCorruptInput) {
   KeyPool pool;
   const uint64_t first = *pool.Add(PointId("first"));
-  const uint64_t second = *pool.Add(PointId("second, which is longer than a unit"));
+  const uint64_t second = *pool.Add(PointId("second, which is longer than one allocation unit"));
   const std::string serialized = pool.Serialize(pool.Freeze());
   const auto load = [](const std::string& bytes, const std::vector<uint64_t>& labels) {
     KeyPool loaded;

@@ -125,7 +125,7 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
 
 Shard::~Shard() {
   // There is no state if Open failed.
-  if (const auto state = states_.Shared()) state->store->database().CancelManualCompactions();
+  if (const auto state = states_.Shared()) state->store->database().DisableManualCompactions();
   background_.Stop();
 }
 

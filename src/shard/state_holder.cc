@@ -33,7 +33,7 @@ std::shared_ptr<ShardState> StateHolder::Swap(std::shared_ptr<ShardState> next) 
   const uint64_t epoch = epochs_.Epoch();
   while (epochs_.TryAdvance() < epoch + 2) SleepUntil(SystemClock().Now() + kEpochPollPeriod);
   storage::Database& database = old->store->database();
-  if (&database != &Current().store->database()) database.CancelManualCompactions();
+  if (&database != &Current().store->database()) database.DisableManualCompactions();
   return old;
 }
 

@@ -494,7 +494,8 @@ Status Database::Flush() {
 
 Status Database::FlushFamilies() {
   // RocksDB 7.8 queues a flush even after an error. If that flush writes its files between two
-  // recovery attempts, its memtables are neither installed nor released, and recovery never ends.
+  // recovery attempts, the files are never recorded in the manifest, the memtables are never freed,
+  // and recovery never ends.
   VECTRON_RETURN_IF_ERROR(listener_->error());
   rocksdb::FlushOptions options;
   options.wait = true;
@@ -550,7 +551,7 @@ Status Database::CompactRange(Family family, std::string_view begin, std::string
                                      end.empty() ? nullptr : &end_slice));
 }
 
-Status Database::Purge(Family family, std::atomic<bool>* cancelled) {
+Status Database::PurgeDeletedValues(Family family, std::atomic<bool>* cancelled) {
   VECTRON_RETURN_IF_ERROR(listener_->error());  // A compaction flushes first. See FlushFamilies.
   rocksdb::ColumnFamilyHandle* const handle = HandleIfExists(family);
   return handle == nullptr ? OkStatus() : PurgeFamily(db_.get(), handle, cancelled);
@@ -564,7 +565,7 @@ bool Database::HasSnapshotBefore(uint64_t sequence) const {
   return oldest != 0 && oldest < sequence;
 }
 
-StatusOr<std::set<std::string>> Database::ListUnusedFiles() const {
+StatusOr<std::set<std::string>> Database::ListNonLiveFiles() const {
   std::vector<std::string> names;
   VECTRON_RETURN_IF_ERROR(FromRocks(db_->GetEnv()->GetChildren(options_.dir, &names)));
   std::set<std::string> paths;
@@ -576,7 +577,7 @@ StatusOr<std::set<std::string>> Database::ListUnusedFiles() const {
   return paths;
 }
 
-void Database::CancelManualCompactions() { db_->DisableManualCompaction(); }
+void Database::DisableManualCompactions() { db_->DisableManualCompaction(); }
 
 Status Database::BackgroundError() const { return listener_->error(); }
 

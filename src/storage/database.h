@@ -54,7 +54,7 @@ struct FamilyOptions {
   size_t write_buffer_bytes = 8 << 20;
   int write_buffer_count_max = 3;
   // Values of at least this size are stored in blob files, which compaction does not rewrite. 0
-  // disables blob files. See Database::Purge.
+  // disables blob files. See Database::PurgeDeletedValues.
   size_t blob_bytes_min = 0;
   size_t blob_file_bytes = 64 << 20;
 };
@@ -282,17 +282,17 @@ class Database {
   // to a snapshot. Slow, so call it from a background thread. Setting `cancelled` aborts it. Works
   // in steps, so it needs at most about 400 MiB of free space whatever the family's size. Returns
   // DISK_FULL, before filling the disk, if a step does not fit.
-  Status Purge(Family family, std::atomic<bool>* cancelled);
+  Status PurgeDeletedValues(Family family, std::atomic<bool>* cancelled);
   // Returns the latest sequence number, which increases with every write.
   uint64_t LatestSequence() const;
   // Returns true if an unreleased Snapshot has a sequence number below `sequence`.
   bool HasSnapshotBefore(uint64_t sequence) const;
   // Paths of table and blob files that exist but are not in ListFiles(): obsolete ones that a
   // reader still uses, and new ones that are being written.
-  StatusOr<std::set<std::string>> ListUnusedFiles() const;
-  // Makes running and future calls to CompactRange and Purge return immediately. Call it before
-  // closing.
-  void CancelManualCompactions();
+  StatusOr<std::set<std::string>> ListNonLiveFiles() const;
+  // Makes running and future calls to CompactRange and PurgeDeletedValues return immediately. Call
+  // it before closing.
+  void DisableManualCompactions();
 
   // Returns the error that causes writes to be rejected, or OK if they are accepted.
   Status BackgroundError() const;

@@ -74,7 +74,7 @@ rocksdb::ColumnFamilyOptions ToRocksOptions(const FamilyOptions& family,
     rocks.enable_blob_files = true;
     rocks.min_blob_size = family.blob_bytes_min;
     rocks.blob_file_size = family.blob_file_bytes;
-    rocks.enable_blob_garbage_collection = false;  // see Database::Purge
+    rocks.enable_blob_garbage_collection = false;  // see Database::PurgeDeletedValues
   }
   switch (family.profile) {
     case FamilyProfile::kMeta:

@@ -205,7 +205,7 @@ TEST_F(DatabaseTest, CreatesFamiliesLazily) {
   EXPECT_TRUE(is_empty(kRecords));
   EXPECT_TRUE(db->CompactRange(kRecords, "", "").ok());
   EXPECT_TRUE(db->DropFilesInRange(kRecords, "a", "b").ok());
-  EXPECT_TRUE(db->Purge(kVectors, nullptr).ok());
+  EXPECT_TRUE(db->PurgeDeletedValues(kVectors, nullptr).ok());
   ASSERT_TRUE(db->Flush().ok());
   db.reset();
 
@@ -362,7 +362,7 @@ TEST_F(DatabaseTest, FlushesRequestedAfterAFailureDoNotBlockRecovery) {
   }
   disk_.SetFull(false);
   std::atomic<bool> cancelled{false};
-  db->Purge(kRecords, &cancelled).IgnoreError();
+  db->PurgeDeletedValues(kRecords, &cancelled).IgnoreError();
 
   Status flushed;
   for (int i = 0; i < 2000 && !(flushed = db->Flush()).ok(); ++i) {
@@ -396,7 +396,7 @@ TEST_F(DatabaseTest, PurgeReclaimsBlobGarbage) {
   ASSERT_TRUE(db->Flush().ok());
   ASSERT_TRUE(db->CompactRange(kVectors, "", "").ok());
   EXPECT_GT(db->Stats().blob_garbage_bytes, 140'000u);
-  EXPECT_TRUE(db->Purge(kVectors, nullptr).ok());
+  EXPECT_TRUE(db->PurgeDeletedValues(kVectors, nullptr).ok());
   EXPECT_LT(db->Stats().blob_bytes, 60'000u);
   EXPECT_EQ(Read(*db, kVectors, "key199"), std::string(1000, 'c'));
   EXPECT_EQ(Read(*db, kVectors, "key0"), "<none>");
@@ -416,7 +416,7 @@ class PurgeTest : public DatabaseTest {
       }
       ASSERT_TRUE(db_->Flush().ok());
     }
-    ASSERT_TRUE(db_->Purge(kVectors, nullptr).ok());
+    ASSERT_TRUE(db_->PurgeDeletedValues(kVectors, nullptr).ok());
   }
 
   static std::string KeyOf(int file, int i) { return std::to_string(i * kFileCount + file); }
@@ -434,7 +434,7 @@ class PurgeTest : public DatabaseTest {
     for (const StoredFile& file : before) {
       if (file.is_blob == is_blob) numbers.insert(file.number);
     }
-    EXPECT_EQ(db_->Purge(kVectors, nullptr), OkStatus());
+    EXPECT_EQ(db_->PurgeDeletedValues(kVectors, nullptr), OkStatus());
     const std::vector<StoredFile> after = db_->ListFiles().value();
     for (const StoredFile& file : after) numbers.erase(file.number);
     return static_cast<int>(numbers.size());
@@ -462,7 +462,7 @@ TEST_F(PurgeTest, NeedsSpaceForOneBlobFileOnly) {
   for (int file = 0; file < kFileCount; ++file) DeleteOneFrom(file);
   ASSERT_TRUE(db_->Flush().ok());
   disk_.SetFreeBytesHook([] { return uint64_t{90'000}; });
-  EXPECT_EQ(ReasonOf(db_->Purge(kVectors, nullptr)), Reason::kDiskFull);
+  EXPECT_EQ(ReasonOf(db_->PurgeDeletedValues(kVectors, nullptr)), Reason::kDiskFull);
   // The free space is checked before each step.
   const auto check_count = std::make_shared<std::atomic<int>>(0);
   disk_.SetFreeBytesHook([check_count] {

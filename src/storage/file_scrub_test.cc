@@ -192,7 +192,7 @@ TEST_F(FileScrubTest, SkipsFilesDeletedDuringScrub) {
   for (const Family family : {kMetaFamily, kRecordsFamily, kVectorsFamily}) {
     ASSERT_TRUE(database_->CompactRange(family, "", "").ok());
   }
-  ASSERT_TRUE(database_->Purge(kVectorsFamily, nullptr).ok());
+  ASSERT_TRUE(database_->PurgeDeletedValues(kVectorsFamily, nullptr).ok());
   while (true) {
     const auto step_result = (*scrub)->Step(1 << 20);
     ASSERT_TRUE(step_result.ok()) << step_result.status();

@@ -11,7 +11,7 @@ class DB;
 
 namespace vectron::storage {
 
-// Implements Database::Purge for one column family. Used only by Database.
+// Implements Database::PurgeDeletedValues for one column family. Used only by Database.
 Status PurgeFamily(rocksdb::DB* db, rocksdb::ColumnFamilyHandle* family,
                    std::atomic<bool>* cancelled);
 

@@ -69,7 +69,7 @@ void WorkerMetrics::SetGauge(const char* name, const char* help, double value) {
   prometheus::BuildGauge().Name(name).Help(help).Register(*registry_).Add({}).Set(value);
 }
 
-void WorkerMetrics::SetCounter(const char* name, const char* help, double value) {
+void WorkerMetrics::RaiseCounterTo(const char* name, const char* help, double value) {
   auto& counter = prometheus::BuildCounter().Name(name).Help(help).Register(*registry_).Add({});
   if (value > counter.Value()) counter.Increment(value - counter.Value());
 }
@@ -145,12 +145,13 @@ void WorkerMetrics::UpdateShards(const Sources& sources) {
 
 void WorkerMetrics::UpdateScrub(const Scrubber& scrubber) {
   const Scrubber::Stats stats = scrubber.GetStats();
-  SetCounter("vectron_scrub_read_bytes_total", "Bytes of shard files read by the scrubber",
-             static_cast<double>(stats.read_bytes));
-  SetCounter("vectron_scrub_passes_total", "Completed scrub passes over a shard's files",
-             static_cast<double>(stats.pass_count));
-  SetCounter("vectron_scrub_failures_total", "Corrupt or unreadable files found by the scrubber",
-             static_cast<double>(stats.failure_count));
+  RaiseCounterTo("vectron_scrub_read_bytes_total", "Bytes of shard files read by the scrubber",
+                 static_cast<double>(stats.read_bytes));
+  RaiseCounterTo("vectron_scrub_passes_total", "Completed scrub passes over a shard's files",
+                 static_cast<double>(stats.pass_count));
+  RaiseCounterTo("vectron_scrub_failures_total",
+                 "Corrupt or unreadable files found by the scrubber",
+                 static_cast<double>(stats.failure_count));
   SetGauge("vectron_scrub_oldest_pass_age_seconds",
            "Seconds since the least recently scrubbed shard was scrubbed; 0 before the first pass",
            static_cast<double>(stats.oldest_pass_age.count()));
@@ -158,15 +159,16 @@ void WorkerMetrics::UpdateScrub(const Scrubber& scrubber) {
 
 void WorkerMetrics::UpdateStorage(const storage::SharedResources& resources) {
   const storage::SharedResources::Stats stats = resources.GetStats();
-  SetCounter("vectron_store_flush_written_bytes_total", "Bytes written by RocksDB flushes",
-             static_cast<double>(stats.flush_written_bytes));
-  SetCounter("vectron_store_compaction_written_bytes_total", "Bytes written by RocksDB compactions",
-             static_cast<double>(stats.compaction_written_bytes));
-  SetCounter("vectron_store_blob_written_bytes_total", "Bytes written to RocksDB blob files",
-             static_cast<double>(stats.blob_written_bytes));
-  SetCounter("vectron_store_stall_seconds_total",
-             "Seconds that writes were stalled by RocksDB flushes and compactions",
-             static_cast<double>(stats.stall_us) / 1e6);
+  RaiseCounterTo("vectron_store_flush_written_bytes_total", "Bytes written by RocksDB flushes",
+                 static_cast<double>(stats.flush_written_bytes));
+  RaiseCounterTo("vectron_store_compaction_written_bytes_total",
+                 "Bytes written by RocksDB compactions",
+                 static_cast<double>(stats.compaction_written_bytes));
+  RaiseCounterTo("vectron_store_blob_written_bytes_total", "Bytes written to RocksDB blob files",
+                 static_cast<double>(stats.blob_written_bytes));
+  RaiseCounterTo("vectron_store_stall_seconds_total",
+                 "Seconds that writes were stalled by RocksDB flushes and compactions",
+                 static_cast<double>(stats.stall_us) / 1e6);
   SetGauge("vectron_store_block_cache_bytes", "Memory used by the RocksDB block cache, in bytes",
            static_cast<double>(stats.block_cache_bytes));
   SetGauge("vectron_store_write_buffer_bytes", "Memory used by all RocksDB write buffers, in bytes",

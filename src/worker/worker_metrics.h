@@ -60,7 +60,7 @@ class WorkerMetrics {
   // Sets the gauge `name`, registering it on first use.
   void SetGauge(const char* name, const char* help, double value);
   // Like SetGauge, but raises a counter to `value`, a total that is maintained elsewhere.
-  void SetCounter(const char* name, const char* help, double value);
+  void RaiseCounterTo(const char* name, const char* help, double value);
 
   MetricsRegistry* const registry_;
   prometheus::Family<prometheus::Counter>& requests_;

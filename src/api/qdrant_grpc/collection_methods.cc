@@ -62,8 +62,8 @@ Status GetCollection(Rpc<pb::GetCollectionInfoRequest, pb::GetCollectionInfoResp
                      const RequestOptions& options) {
   const auto fill = [](const gateway::CollectionDetails& details,
                        pb::GetCollectionInfoResponse* out) {
-    return FillSettings(rest::WriteCollectionInfo(details.report, details.indexed_counts),
-                        out->mutable_result());
+    return FillMessageFromJson(rest::WriteCollectionInfo(details.report, details.indexed_counts),
+                               out->mutable_result());
   };
   gateway::DescribeCollection(rpc.session(), rpc.request().collection_name(), options.deadline,
                               rpc.Respond<gateway::CollectionDetails>(fill));
@@ -99,7 +99,7 @@ Status CollectionExists(Rpc<pb::CollectionExistsRequest, pb::CollectionExistsRes
 Status GetClusterInfo(Rpc<pb::CollectionClusterInfoRequest, pb::CollectionClusterInfoResponse> rpc,
                       const RequestOptions& options) {
   const auto fill = [](const std::string& info, pb::CollectionClusterInfoResponse* out) {
-    return FillSettings(info, out);
+    return FillMessageFromJson(info, out);
   };
   rest::ReadCollectionClusterInfo(rpc.session(), rpc.request().collection_name(), options.deadline,
                                   rpc.Respond<std::string>(fill));

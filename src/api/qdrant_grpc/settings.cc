@@ -293,7 +293,7 @@ StatusOr<std::string> ToSettingsJson(const Message& message) {
   return text;
 }
 
-Status FillSettings(std::string_view object, Message* out) {
+Status FillMessageFromJson(std::string_view object, Message* out) {
   pb::Value value;
   VECTRON_RETURN_IF_ERROR(
       FillValues(object, value.mutable_struct_value()->mutable_fields()).status());

@@ -19,6 +19,6 @@ Status WriteSettings(const google::protobuf::Message& message, JsonWriter* json)
 StatusOr<std::string> ToSettingsJson(const google::protobuf::Message& message);
 
 // Fills `out` from a JSON object. Skips the members for which the message has no matching field.
-Status FillSettings(std::string_view object, google::protobuf::Message* out);
+Status FillMessageFromJson(std::string_view object, google::protobuf::Message* out);
 
 }  // namespace vectron::api::qdrant_grpc

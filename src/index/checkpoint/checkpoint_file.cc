@@ -100,7 +100,7 @@ Status CheckpointFile::ReadLayout() {
     Block block;
     VECTRON_RETURN_IF_ERROR(NextBlock(&offset, &block));
     switch (block.header.type) {
-      case BlockType::kRanges:
+      case BlockType::kQuantizer:
         if (blocks != 0)
           return CorruptionError(block, "quantizer ranges block is not the first block");
         ranges_ = block;

@@ -7,7 +7,7 @@ namespace vectron::index {
 
 // Checkpoint file layout. All numbers are little-endian.
 // 1. CheckpointHeader.
-// 2. A kRanges block, if the vectors are quantized.
+// 2. A kQuantizer block, if the vectors are quantized.
 // 3. For each run of slots, in ascending order and without gaps: a kFloats, kBytes or kCodes block,
 //    then a kLinks block.
 // 4. A kEnd block, which ends the file.
@@ -34,9 +34,10 @@ struct CheckpointHeader {
 static_assert(sizeof(CheckpointHeader) == 56);
 
 enum class BlockType : uint32_t {
-  // The quantizer: RangesPrefix, then for 8-bit codes `dimension` floats each for low and range,
-  // and for low-bit codes `dimension` floats for the centroid and one for the radius.
-  kRanges = 1,
+  // The quantizer: QuantizerHeader, then for 8-bit codes `dimension` per-dimension minimums and as
+  // many ranges (max - min), and for low-bit codes `dimension` floats for the centroid and one for
+  // the radius.
+  kQuantizer = 1,
   // One byte of SlotFlags per slot, then the 64-bit labels of the present slots, then their
   // vectors.
   kFloats = 2,
@@ -47,7 +48,7 @@ enum class BlockType : uint32_t {
   kLinks = 4,
   kEnd = 5,  // EndPayload
   // Like kFloats, for an index with a VectorSource. In place of each vector: its 64-bit Fingerprint
-  // and, if there is a kRanges block, its code. Readers that predate this type reject the file.
+  // and, if there is a kQuantizer block, its code. Readers that predate this type reject the file.
   kCodes = 6,
 };
 
@@ -62,10 +63,11 @@ struct BlockHeader {
 };
 static_assert(sizeof(BlockHeader) == 48);
 
-struct RangesPrefix {
+struct QuantizerHeader {
   uint64_t sample_count;
   uint32_t integral;  // 1 if the codes are the components themselves (integers in 0..255), else 0.
-  // 1 if a code in a kCodes block may be clipped or, despite `integral`, inexact.
+  // 1 if a component in a kCodes block may have been clipped to its range, or rounded even though
+  // `integral` is 1.
   uint32_t has_lossy_codes;
 };
 
@@ -80,7 +82,7 @@ enum SlotFlags : uint8_t {
   kSlotPresent = 1,    // The slot holds a vector.
   kSlotLive = 2,       // The vector was live in the snapshot.
   kSlotLinked = 4,     // The vector is in the graph.
-  kSlotDuplicate = 8,  // The vector equals its parent's and is chained to it.
+  kSlotDuplicate = 8,  // The vector equals its parent's, so it has no neighbor lists.
 };
 
 }  // namespace vectron::index

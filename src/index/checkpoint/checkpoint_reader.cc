@@ -22,8 +22,8 @@ constexpr size_t kReadAhead = 6;
 // An in-memory flag that is stored alongside SlotFlags during loading.
 constexpr uint8_t kSlotWeak = 16;  // The node lost many of its links.
 
-// Returns the quantizer that the floats of a kRanges block describe, or null if they are invalid or
-// do not match the index options.
+// Returns the quantizer that the floats of a kQuantizer block describe, or null if they are invalid
+// or do not match the index options.
 std::unique_ptr<const Quantizer> ParseQuantizer(const IndexCore& core, std::vector<float> values,
                                                 bool integral) {
   const Metric metric = core.options.metric;
@@ -149,7 +149,7 @@ Status CheckpointReader::ReadRanges(const CheckpointFile& file) {
   const CheckpointFile::Block& block = *file.ranges();
   std::vector<std::byte> payload;
   VECTRON_RETURN_IF_ERROR(file.ReadPayload(block, &payload));
-  RangesPrefix prefix;
+  QuantizerHeader prefix;
   if (payload.size() <= sizeof(prefix) || payload.size() % sizeof(float) != 0) {
     return file.CorruptionError(block, "invalid quantizer ranges");
   }

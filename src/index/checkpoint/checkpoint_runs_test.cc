@@ -123,7 +123,7 @@ std::string* CheckpointRuns::content_ = nullptr;
 TEST_F(CheckpointRuns, FixtureHasExpectedLayout) {
   const Parts parts = SplitFile(*content_);
   ASSERT_EQ(parts.blocks.size(), 1 + 2 * kRuns + 1);
-  EXPECT_EQ(parts.blocks[0].header.type, BlockType::kRanges);
+  EXPECT_EQ(parts.blocks[0].header.type, BlockType::kQuantizer);
   for (size_t run = 0; run < kRuns; ++run) {
     EXPECT_EQ(parts.blocks[VectorBlockIndex(run)].header.type, BlockType::kFloats);
     EXPECT_EQ(parts.blocks[LinkBlockIndex(run)].header.type, BlockType::kLinks);

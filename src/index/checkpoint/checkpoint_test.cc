@@ -366,7 +366,7 @@ TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
                                    const std::function<void(BlockHeader*, char*)>& change) {
     EXPECT_EQ(LoadError(WithModifiedBlock(block, change)), Reason::kCorruption) << block;
   };
-  constexpr size_t kRanges = 0;
+  constexpr size_t kQuantizer = 0;
   constexpr size_t kVectors = 1;
   constexpr size_t kLinks = 2;
   for (size_t block = 0; block < block_offsets_.size(); ++block) {
@@ -374,9 +374,9 @@ TEST_F(CheckpointCorruption, RejectsInvalidContentWithValidChecksums) {
     expect_rejected(block,
                     [](BlockHeader* header, char*) { header->payload_bytes = ~uint64_t{0}; });
   }
-  expect_rejected(kRanges, [](BlockHeader*, char* payload) {
+  expect_rejected(kQuantizer, [](BlockHeader*, char* payload) {
     const float nan = std::numeric_limits<float>::quiet_NaN();
-    std::memcpy(payload + sizeof(RangesPrefix), &nan, sizeof(nan));
+    std::memcpy(payload + sizeof(QuantizerHeader), &nan, sizeof(nan));
   });
   for (const uint64_t count : {uint64_t{0}, uint64_t{1} << 40, ~uint64_t{0}}) {
     for (const size_t block : {kVectors, kLinks}) {

@@ -99,8 +99,8 @@ Status CheckpointWriter::WriteRanges(File* file) {
   if (codes_ == nullptr) return OkStatus();
   const bool integral = codes_->sq8 != nullptr && codes_->sq8->integral();
   const bool is_lossy = codes_->has_clipped_codes || (integral && !codes_->lossless);
-  const RangesPrefix prefix{codes_->sample_count, integral ? 1u : 0u,
-                            core_.external != nullptr && is_lossy ? 1u : 0u};
+  const QuantizerHeader prefix{codes_->sample_count, integral ? 1u : 0u,
+                               core_.external != nullptr && is_lossy ? 1u : 0u};
   const size_t bytes = core_.options.dimension * sizeof(float);
   Append(&payload_, &prefix, sizeof(prefix));
   if (codes_->sq8 != nullptr) {
@@ -113,7 +113,7 @@ Status CheckpointWriter::WriteRanges(File* file) {
   }
   if (core_.external == nullptr) codes_.reset();  // Loading encodes the vectors again.
   ++counts_.blocks;
-  return file->WriteBlock(BlockType::kRanges, 0, 0, payload_.data(), payload_.size());
+  return file->WriteBlock(BlockType::kQuantizer, 0, 0, payload_.data(), payload_.size());
 }
 
 Status CheckpointWriter::WriteSlots(uint64_t first, uint64_t count, File* file) {

@@ -12,8 +12,8 @@ namespace vectron::index {
 // Kernels::dot_packed reads rows in units of this size.
 inline constexpr size_t kPackedUnitBytes = 32;
 
-// The result of Kernels::measure_factors. A query's factors are query[d] * step[d].
-struct FactorSums {
+// The result of Kernels::sum_scaled_query. A query's factors are query[d] * step[d].
+struct ScaledQuerySums {
   float largest;  // Largest absolute factor.
   float total;    // Sum of the absolute factors.
   float offset;   // Sum over d of query[d] * low[d].
@@ -75,13 +75,13 @@ struct Kernels {
   size_t (*encode)(const float* vector, const float* low, const float* inverse_step,
                    size_t dimension, uint8_t* code);
 
-  // Computes the FactorSums of `query`. The results are not finite on overflow.
-  FactorSums (*measure_factors)(const float* query, const float* low, const float* step,
-                                size_t dimension);
+  // Computes the ScaledQuerySums of `query`. The results are not finite on overflow.
+  ScaledQuerySums (*sum_scaled_query)(const float* query, const float* low, const float* step,
+                                      size_t dimension);
   // factors[d] = query[d] * step[d] * scale, rounded to nearest even. The results must fit in 16
   // bits.
-  void (*round_factors)(const float* query, const float* step, float scale, size_t dimension,
-                        int16_t* factors);
+  void (*quantize_scaled_query)(const float* query, const float* step, float scale,
+                                size_t dimension, int16_t* factors);
 };
 
 enum class Isa { kScalar, kAvx2, kAvx512, kAvx512Vnni, kNeon, kNeonDotprod };

@@ -222,8 +222,8 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
   return out_of_range;
 }
 
-FactorSums MeasureFactors(const float* query, const float* low, const float* step,
-                          size_t dimension) {
+ScaledQuerySums SumScaledQuery(const float* query, const float* low, const float* step,
+                               size_t dimension) {
   __m256 largest = _mm256_setzero_ps();
   __m256 total = _mm256_setzero_ps();
   __m256 offset = _mm256_setzero_ps();
@@ -239,7 +239,7 @@ FactorSums MeasureFactors(const float* query, const float* low, const float* ste
   _mm256_store_ps(lanes[0], largest);
   _mm256_store_ps(lanes[1], total);
   _mm256_store_ps(lanes[2], offset);
-  FactorSums sums = {0, 0, 0};
+  ScaledQuerySums sums = {0, 0, 0};
   for (size_t i = 0; i < 8; ++i) {
     sums.largest = lanes[0][i] > sums.largest ? lanes[0][i] : sums.largest;
     sums.total += lanes[1][i];
@@ -248,8 +248,8 @@ FactorSums MeasureFactors(const float* query, const float* low, const float* ste
   return sums;
 }
 
-void RoundFactors(const float* query, const float* step, float scale, size_t dimension,
-                  int16_t* factors) {
+void QuantizeScaledQuery(const float* query, const float* step, float scale, size_t dimension,
+                         int16_t* factors) {
   size_t d = 0;
   for (; d + 8 <= dimension; d += 8) {
     const __m256 product = _mm256_mul_ps(_mm256_loadu_ps(query + d), _mm256_loadu_ps(step + d));
@@ -258,7 +258,7 @@ void RoundFactors(const float* query, const float* step, float scale, size_t dim
         reinterpret_cast<__m128i*>(factors + d),
         _mm_packs_epi32(_mm256_castsi256_si128(wide), _mm256_extracti128_si256(wide, 1)));
   }
-  kScalarKernels.round_factors(query + d, step + d, scale, dimension - d, factors + d);
+  kScalarKernels.quantize_scaled_query(query + d, step + d, scale, dimension - d, factors + d);
 }
 
 // The 16-bit partial sums for one 32-byte unit cannot overflow. The worst case is 4-bit codes: 2
@@ -314,8 +314,8 @@ constexpr Kernels kAvx2Kernels = {
     .dot_floats = DotFloats,
     .dot_norm_floats = DotNormFloats,
     .encode = Encode,
-    .measure_factors = MeasureFactors,
-    .round_factors = RoundFactors,
+    .sum_scaled_query = SumScaledQuery,
+    .quantize_scaled_query = QuantizeScaledQuery,
 };
 
 }  // namespace vectron::index

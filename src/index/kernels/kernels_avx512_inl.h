@@ -193,8 +193,8 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
   return out_of_range;
 }
 
-FactorSums MeasureFactors(const float* query, const float* low, const float* step,
-                          size_t dimension) {
+ScaledQuerySums SumScaledQuery(const float* query, const float* low, const float* step,
+                               size_t dimension) {
   __m512 largest = _mm512_setzero_ps();
   __m512 total = _mm512_setzero_ps();
   __m512 offset = _mm512_setzero_ps();
@@ -210,7 +210,7 @@ FactorSums MeasureFactors(const float* query, const float* low, const float* ste
   _mm512_store_ps(lanes[0], largest);
   _mm512_store_ps(lanes[1], total);
   _mm512_store_ps(lanes[2], offset);
-  FactorSums sums = {0, 0, 0};
+  ScaledQuerySums sums = {0, 0, 0};
   for (size_t i = 0; i < 16; ++i) {
     sums.largest = lanes[0][i] > sums.largest ? lanes[0][i] : sums.largest;
     sums.total += lanes[1][i];
@@ -219,8 +219,8 @@ FactorSums MeasureFactors(const float* query, const float* low, const float* ste
   return sums;
 }
 
-void RoundFactors(const float* query, const float* step, float scale, size_t dimension,
-                  int16_t* factors) {
+void QuantizeScaledQuery(const float* query, const float* step, float scale, size_t dimension,
+                         int16_t* factors) {
   for (size_t d = 0; d < dimension; d += 16) {
     const __mmask16 mask = TailMask16(dimension - d);
     const __m512 product = _mm512_mul_ps(_mm512_maskz_loadu_ps(mask, query + d),

@@ -32,8 +32,8 @@ constexpr Kernels kAvx512VnniKernels = {
     .dot_floats = DotFloats,
     .dot_norm_floats = DotNormFloats,
     .encode = Encode,
-    .measure_factors = MeasureFactors,
-    .round_factors = RoundFactors,
+    .sum_scaled_query = SumScaledQuery,
+    .quantize_scaled_query = QuantizeScaledQuery,
 };
 
 }  // namespace vectron::index

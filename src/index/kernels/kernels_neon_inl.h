@@ -202,8 +202,8 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
          kScalarKernels.encode(vector + d, low + d, inverse_step + d, dimension - d, code + d);
 }
 
-FactorSums MeasureFactors(const float* query, const float* low, const float* step,
-                          size_t dimension) {
+ScaledQuerySums SumScaledQuery(const float* query, const float* low, const float* step,
+                               size_t dimension) {
   float32x4_t largest = vdupq_n_f32(0);
   float32x4_t total = vdupq_n_f32(0);
   float32x4_t offset = vdupq_n_f32(0);
@@ -217,14 +217,14 @@ FactorSums MeasureFactors(const float* query, const float* low, const float* ste
   return {vmaxvq_f32(largest), vaddvq_f32(total), vaddvq_f32(offset)};
 }
 
-void RoundFactors(const float* query, const float* step, float scale, size_t dimension,
-                  int16_t* factors) {
+void QuantizeScaledQuery(const float* query, const float* step, float scale, size_t dimension,
+                         int16_t* factors) {
   size_t d = 0;
   for (; d + 4 <= dimension; d += 4) {
     const float32x4_t product = vmulq_f32(vld1q_f32(query + d), vld1q_f32(step + d));
     vst1_s16(factors + d, vqmovn_s32(vcvtnq_s32_f32(vmulq_n_f32(product, scale))));
   }
-  kScalarKernels.round_factors(query + d, step + d, scale, dimension - d, factors + d);
+  kScalarKernels.quantize_scaled_query(query + d, step + d, scale, dimension - d, factors + d);
 }
 
 }  // namespace

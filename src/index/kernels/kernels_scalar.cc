@@ -130,9 +130,9 @@ size_t Encode(const float* vector, const float* low, const float* inverse_step, 
   return out_of_range;
 }
 
-FactorSums MeasureFactors(const float* query, const float* low, const float* step,
-                          size_t dimension) {
-  FactorSums sums = {0, 0, 0};
+ScaledQuerySums SumScaledQuery(const float* query, const float* low, const float* step,
+                               size_t dimension) {
+  ScaledQuerySums sums = {0, 0, 0};
   for (size_t d = 0; d < dimension; ++d) {
     const float factor = __builtin_fabsf(query[d] * step[d]);
     if (factor > sums.largest) sums.largest = factor;
@@ -142,8 +142,8 @@ FactorSums MeasureFactors(const float* query, const float* low, const float* ste
   return sums;
 }
 
-void RoundFactors(const float* query, const float* step, float scale, size_t dimension,
-                  int16_t* factors) {
+void QuantizeScaledQuery(const float* query, const float* step, float scale, size_t dimension,
+                         int16_t* factors) {
   for (size_t d = 0; d < dimension; ++d) {
     factors[d] = static_cast<int16_t>(__builtin_rintf(query[d] * step[d] * scale));
   }
@@ -189,8 +189,8 @@ constexpr Kernels kScalarKernels = {
     .dot_floats = DotFloats,
     .dot_norm_floats = DotNormFloats,
     .encode = Encode,
-    .measure_factors = MeasureFactors,
-    .round_factors = RoundFactors,
+    .sum_scaled_query = SumScaledQuery,
+    .quantize_scaled_query = QuantizeScaledQuery,
 };
 
 }  // namespace vectron::index

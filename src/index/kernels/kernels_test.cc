@@ -381,7 +381,7 @@ TEST_P(EveryIsa, FactorsAreMeasuredAndRounded) {
     const auto* query = reinterpret_cast<const float*>(floats.rows[0]);
     const auto* low = reinterpret_cast<const float*>(floats.rows[1]);
     const auto* step = reinterpret_cast<const float*>(floats.rows[2]);
-    const FactorSums sums = kernels().measure_factors(query, low, step, dimension);
+    const ScaledQuerySums sums = kernels().sum_scaled_query(query, low, step, dimension);
     double total = 0;
     double offset = 0;
     float largest = 0;
@@ -397,8 +397,8 @@ TEST_P(EveryIsa, FactorsAreMeasuredAndRounded) {
     for (const float scale : {4.0f, 32'766 / largest}) {
       std::vector<int16_t> expected(dimension);
       std::vector<int16_t> factors(dimension + 1, kUntouched);
-      kScalarKernels.round_factors(query, step, scale, dimension, expected.data());
-      kernels().round_factors(query, step, scale, dimension, factors.data());
+      kScalarKernels.quantize_scaled_query(query, step, scale, dimension, expected.data());
+      kernels().quantize_scaled_query(query, step, scale, dimension, factors.data());
       EXPECT_EQ(factors.back(), static_cast<int16_t>(kUntouched));
       factors.pop_back();
       EXPECT_EQ(factors, expected) << dimension;
@@ -414,8 +414,8 @@ TEST_P(EveryIsa, OverflowingFactorsGiveInfiniteSums) {
     std::vector<float> query(dimension, 0.0f);
     query.back() = FLT_MAX;
     const std::vector<float> step(dimension, 2.0f);
-    const FactorSums sums =
-        kernels().measure_factors(query.data(), step.data(), step.data(), dimension);
+    const ScaledQuerySums sums =
+        kernels().sum_scaled_query(query.data(), step.data(), step.data(), dimension);
     EXPECT_TRUE(std::isinf(sums.largest));
     EXPECT_TRUE(std::isinf(sums.total));
     EXPECT_TRUE(std::isinf(sums.offset));

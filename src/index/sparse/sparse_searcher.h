@@ -23,7 +23,7 @@ namespace vectron::index {
 // can still become hits. A window without essential terms is skipped without reading its postings.
 class SparseSearcher {
  public:
-  // Searches the index as of `version`, for which the caller must hold a view.
+  // Searches the index as of `version`. The caller must hold a SparseCore::View of that version.
   SparseSearcher(const SparseCore& core, uint64_t version, const SearchOptions& options);
 
   StatusOr<std::vector<Hit>> Run(SparseView query);
@@ -52,7 +52,7 @@ class SparseSearcher {
   // valid.
   uint64_t UpdateBounds(uint64_t first);
   // Fills allowed_ with the window's slots that are in the filter bitmap, starting at
-  // next_allowed_. Returns their number.
+  // next_allowed_. Returns how many slots it set.
   uint64_t FillAllowedSlots(uint64_t first);
   // Returns the length of the longest prefix of terms_, which is sorted by max_score, that cannot
   // produce a hit on its own.

@@ -302,7 +302,7 @@ class PayloadPruner {
         const auto next = node->keys.find(key);
         if (next != node->keys.end()) is_listed |= Follow(next->second.get(), &children);
       }
-      VECTRON_RETURN_IF_ERROR(CopyPart(children, is_listed, raw.data()));
+      VECTRON_RETURN_IF_ERROR(CopyOrSkipChild(children, is_listed, raw.data()));
       scanner_.SkipSpace();
       if (!scanner_.TryTake(',')) break;
       scanner_.SkipSpace();
@@ -328,7 +328,7 @@ class PayloadPruner {
         // A path that ends in an array index never removes the element.
         is_listed |= is_end && keep_ == Keep::kListed;
       }
-      VECTRON_RETURN_IF_ERROR(CopyPart(children, is_listed, nullptr));
+      VECTRON_RETURN_IF_ERROR(CopyOrSkipChild(children, is_listed, nullptr));
       scanner_.SkipSpace();
       if (!scanner_.TryTake(',')) break;
       scanner_.SkipSpace();
@@ -346,7 +346,7 @@ class PayloadPruner {
   // Copies, partially copies or skips the next value. `is_listed` is true if a path ends at the
   // value, and `children` holds the paths that continue into it. `key` points to the text of the
   // value's key, or is null for an array element.
-  Status CopyPart(const TrieNodes& children, bool is_listed, const char* key) {
+  Status CopyOrSkipChild(const TrieNodes& children, bool is_listed, const char* key) {
     const bool is_kept = keep_ == Keep::kListed ? is_listed || !children.empty() : !is_listed;
     if (!is_kept) return scanner_.SkipValue(0);
     if (out_.back() != '{' && out_.back() != '[') out_.push_back(',');
