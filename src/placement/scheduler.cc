@@ -79,7 +79,8 @@ class Planner {
     } else if (!RepairChange(group)) {
       const bool is_progressing =
           std::none_of(group.replicas.begin(), group.replicas.end(), [](const Replica& replica) {
-            return replica.needs_replacement && replica.info.state == cluster::ReplicaState::kJoining;
+            return replica.needs_replacement &&
+                   replica.info.state == cluster::ReplicaState::kJoining;
           });
       changing_count_ += is_progressing ? 1 : 0;
     }
@@ -99,7 +100,8 @@ class Planner {
           ReinstateLeavingReplica(group, &change)) {
         Remove(replica, &change);
       }
-      if (replica.info.state != cluster::ReplicaState::kJoining || !replica.needs_replacement) continue;
+      if (replica.info.state != cluster::ReplicaState::kJoining || !replica.needs_replacement)
+        continue;
       const bool replaced = AddReplacementFor(replica, group, &change);
       // If a candidate node exists but is busy, wait until it is available.
       if (!replaced && selector_.CountCandidates(group) > 0) continue;
@@ -159,10 +161,10 @@ class Planner {
     const size_t available_count = count + selector_.CountCandidates(group);
     const size_t target = AchievableSize(group.target_size, available_count);
     if (target < group.target_size && !group.is_placement()) {
-      ReportBlocked(group,
-                    fmt::format("has {} of {} replicas: {} more {} needed", count, group.target_size,
-                                group.target_size - available_count,
-                                group.target_size - available_count == 1 ? "worker is" : "workers are"));
+      ReportBlocked(group, fmt::format("has {} of {} replicas: {} more {} needed", count,
+                                       group.target_size, group.target_size - available_count,
+                                       group.target_size - available_count == 1 ? "worker is"
+                                                                                : "workers are"));
     }
     if (target <= count || count + selector_.CountAvailableNow(group) < target) return;
     Change change(group);

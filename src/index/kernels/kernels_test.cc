@@ -373,7 +373,7 @@ TEST_P(EveryIsa, EncodeMatchesScalarKernel) {
   }
 }
 
-TEST_P(EveryIsa, FactorsAreMeasuredAndRounded) {
+TEST_P(EveryIsa, ScaledQueryIsSummedAndQuantized) {
   Random random(7);
   for (const size_t dimension : kDimensions) {
     const auto number = [&] { return static_cast<float>(random.Uniform() * 20 - 10); };
@@ -409,7 +409,7 @@ TEST_P(EveryIsa, FactorsAreMeasuredAndRounded) {
   }
 }
 
-TEST_P(EveryIsa, OverflowingFactorsGiveInfiniteSums) {
+TEST_P(EveryIsa, OverflowingScaledQueryGivesInfiniteSums) {
   for (const size_t dimension : {1u, 8u, 17u, 100u}) {
     std::vector<float> query(dimension, 0.0f);
     query.back() = FLT_MAX;

@@ -302,7 +302,7 @@ void SimulatedCluster::Schedule() {
   for (UpdateReplicas& command : commands) Apply(std::move(command));
   const ClusterView view = View();
   for (const ClusterView::Group& group : view.groups()) {
-    if (group.replicas.size() > 2 * size_t{std::max(group.size, 3u)} + 2) {
+    if (group.replicas.size() > 2 * size_t{std::max(group.target_size, 3u)} + 2) {
       RecordViolation(
           fmt::format("group {} has {} replicas", group.group.value(), group.replicas.size()));
     }
