@@ -17,14 +17,14 @@ namespace {
 std::string Encode(const vectron::shard::Command& command) {
   return command.op.has_value()
              ? EncodeCommand(*command.op, command.header)
-             : vectron::shard::EncodeDescriptionCommand(command.header.description);
+             : vectron::shard::EncodeDescriptorCommand(command.header.descriptor);
 }
 
-vectron::shard::DescriptionPtr SampleDescription() {
-  vectron::shard::Description description;
-  description.vectors = {{.name = "image", .dimension = 3}, {.dimension = 512}};
-  description.range = {100, 200};
-  return std::make_shared<const vectron::shard::Description>(std::move(description));
+vectron::shard::ShardDescriptorPtr SampleDescriptor() {
+  vectron::shard::ShardDescriptor descriptor;
+  descriptor.vectors = {{.name = "image", .dimension = 3}, {.dimension = 512}};
+  descriptor.range = {100, 200};
+  return std::make_shared<const vectron::shard::ShardDescriptor>(std::move(descriptor));
 }
 
 }  // namespace
@@ -56,9 +56,9 @@ std::vector<std::string> FuzzSeeds() {
       EncodeCommand(vectron::OverwritePayload{{text}, "{}"}),
       EncodeCommand(vectron::DeletePayloadKeys{{number}, {"a", "b"}}),
       EncodeCommand(vectron::ClearPayload{{number, text}}),
-      vectron::shard::EncodeDescriptionCommand(SampleDescription()),
+      vectron::shard::EncodeDescriptorCommand(SampleDescriptor()),
       EncodeCommand(vectron::ClearPayload{{number}},
-                    {.range_version = 3, .description = SampleDescription()}),
+                    {.range_version = 3, .descriptor = SampleDescriptor()}),
       vectron::shard::EncodeWriteResult(1000),
   };
 }

@@ -57,7 +57,7 @@ ShardTransfer::~ShardTransfer() {
 
 StatusOr<cluster::TransferResponse> ShardTransfer::Export(const CollectionConfig& config) {
   cluster::TransferRequest request = MakeRequest(TransferStep::kExport, kWholeShardTimeout);
-  request.data = shard::EncodeDescription(shard::Description{.vectors = config.vectors});
+  request.data = shard::EncodeDescriptor(shard::ShardDescriptor{.vectors = config.vectors});
   return Call(std::move(request));
 }
 

@@ -45,7 +45,7 @@ struct WriteRequest {
   WriteOp op;
   Deadline deadline = kNoDeadline;
   // If nonzero, the write skips points that were modified after this log index or no longer exist.
-  uint64_t not_after = 0;
+  uint64_t max_mod_index = 0;
 };
 
 // An immutable, reference-counted list of search queries. The per-shard requests of a search share

@@ -38,8 +38,9 @@ class MembershipChanger {
   Status CheckCanBegin(const Membership& target, LogIndex based_on) const;
   // Requires that CheckCanBegin succeeded.
   void Begin(Membership target, LogIndex based_on, WaiterPtr<LogIndex> waiter, TimePoint now);
-  // Proposes the request if it is ready. Call in every round. Returns the core's error, if any, in
-  // which case the request stays pending.
+  // Proposes the pending membership change if it is ready. Call it each time the step worker
+  // processes the group. If the Raft core (raft-rs) rejects the proposal, returns its error, and
+  // the request stays pending.
   Status ProposeIfReady();
 
   // `term` is the term of the entry at `index`, or 0 if that entry did not change the membership.

@@ -17,7 +17,7 @@ namespace vectron::consensus {
 // Output that one step worker pass collects from all its groups and then flushes together.
 struct Round {
   // A replica that is waiting for its Ready `number` to become durable.
-  struct Persist {
+  struct PendingPersist {
     std::shared_ptr<Replica> replica;
     uint64_t number = 0;
   };
@@ -27,7 +27,7 @@ struct Round {
   std::map<NodeId, std::vector<GroupMessage>> messages;
   // Log writes. The groups in `persists` are notified once the batch is durable.
   LogBatch batch;
-  std::vector<Persist> persists;
+  std::vector<PendingPersist> persists;
   // Callbacks for removed groups, run once `batch` has been queued for writing. A callback may then
   // destroy its group's log, which must be ordered after `batch`.
   std::vector<std::function<void()>> removed;

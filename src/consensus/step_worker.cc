@@ -259,10 +259,10 @@ void StepWorker::FlushRound(Round round) {
   for (const auto& done : round.removed) done();
 }
 
-void StepWorker::Write(LogBatch batch, std::vector<Round::Persist> persists) {
+void StepWorker::Write(LogBatch batch, std::vector<Round::PendingPersist> persists) {
   log_writer_->Submit(
       std::move(batch), [this, persists = std::move(persists)](const Status& status) {
-        for (const Round::Persist& persist : persists) {
+        for (const Round::PendingPersist& persist : persists) {
           Post(persist.replica, [number = persist.number, status](Group& group, Round& next) {
             if (status.ok()) {
               group.OnPersisted(number, &next);

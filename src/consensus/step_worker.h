@@ -102,7 +102,7 @@ class StepWorker {
   void ProcessDirtyGroups(Round* round);
   void StartReadBatch(Round* round);
   void FlushRound(Round round);
-  void Write(LogBatch batch, std::vector<Round::Persist> persists);
+  void Write(LogBatch batch, std::vector<Round::PendingPersist> persists);
   Group* Find(const std::shared_ptr<Replica>& replica);
 
   const GroupServices services_;

@@ -127,16 +127,16 @@ void WriteOperation::Send(cluster::WorkerApi& worker, const Part<WriteOperation>
                           Deadline deadline, Callback<WriteResult> done) const {
   // The write skips points that changed after their versions were read. One bound per shard is
   // enough, because all versions from a shard were read from the same state.
-  uint64_t not_after = 0;
+  uint64_t max_mod_index = 0;
   if (options.versions != nullptr) {
     for (const PointId& id : IdsOf(part.input)) {
-      not_after = std::max(not_after, options.versions->at(id));
+      max_mod_index = std::max(max_mod_index, options.versions->at(id));
     }
   }
   // Send a copy, because the part may be retried.
   WriteOp op = part.input;
   RoundVectors(part.collection->config, &op);
-  worker.Write({part.Route(), session_, std::move(op), deadline, not_after}, std::move(done));
+  worker.Write({part.Route(), session_, std::move(op), deadline, max_mod_index}, std::move(done));
 }
 
 size_t WriteOperation::BytesPerShard() const {

@@ -172,8 +172,9 @@ TEST_P(Stress, AllOperationsRunConcurrently) {
   EXPECT_GE(RecallAt10(*index, queries, 200), 0.95);
 }
 
-// The first vectors of an index are not representative. Ranges trained on them must not cause later
-// vectors to be missed.
+// The first vectors of an index are not representative. Quantization ranges (the minimum and
+// maximum of each dimension) that are trained on those vectors must not cause later vectors to be
+// missed.
 TEST(Stress, FindsFirstVectorsDuringLinking) {
   constexpr uint32_t kDimension = 8;
   for (uint64_t seed = 1; seed <= 20; ++seed) {

@@ -5,7 +5,6 @@ vectron_library(vectron_shard
     checkpointer.cc
     command.cc
     compaction.cc
-    description.cc
     fields/column.cc
     fields/facet_counter.cc
     fields/payload_indexes.cc
@@ -26,6 +25,7 @@ vectron_library(vectron_shard
     sets/id_set_store.cc
     sets/id_set_versions.cc
     shard.cc
+    shard_descriptor.cc
     shard_reader.cc
     shard_state.cc
     snapshot_store.cc

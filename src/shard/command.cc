@@ -19,8 +19,8 @@ namespace {
 static_assert(std::endian::native == std::endian::little,
               "results are stored in native byte order");
 
-// The newest format. Formats up to 11 belong to cluster version 1. The proposer must gate every
-// later format on the cluster version (model/cluster_version.h).
+// The newest format (see kFilterV4Format). Formats up to 11 belong to cluster version 1. The
+// proposer must gate every later format on the cluster version (model/cluster_version.h).
 constexpr uint32_t kCommandFormat = 13;
 // First format that can add and remove vectors. Requires feature::kVectorChanges.
 constexpr uint32_t kVectorChangeFormat = 12;
@@ -28,20 +28,28 @@ constexpr uint32_t kVectorChangeFormat = 12;
 constexpr uint32_t kFilterMessageFormat = 11;
 // First format in which change_bytes_max ignores skipped points and applies to vector updates.
 constexpr uint32_t kWrittenPointsFormat = 10;
+// First format with work_max, the limit on the work of applying an entry.
 constexpr uint32_t kWorkBudgetFormat = 9;
-// First formats whose conditions have the semantics of FilterVersion::kV4, kV3 and kV2.
+// First format whose conditions have the semantics of FilterVersion::kV4.
 constexpr uint32_t kFilterV4Format = 13;
+// First format whose conditions have the semantics of FilterVersion::kV3.
 constexpr uint32_t kFilterV3Format = 10;
+// First format whose conditions have the semantics of FilterVersion::kV2.
 constexpr uint32_t kFilterV2Format = 9;
+// First format with fence entries and with the catalog version that a write was routed with.
 constexpr uint32_t kFenceFormat = 9;
+// First format that can change stored id sets.
 constexpr uint32_t kIdSetFormat = 8;
 // First format with sparse vectors, vector updates and conditional writes.
 constexpr uint32_t kSparseFormat = 7;
-constexpr uint32_t kNotAfterFormat = 6;
+// First format with max_mod_index, which skips points that were modified after that log index.
+constexpr uint32_t kMaxModIndexFormat = 6;
+// First format with range_version and the shard descriptor, and in which `op` may be unset.
 constexpr uint32_t kRangeVersionFormat = 5;
 // First format in which a null in SetPayload removes the key. Older entries set the key to null and
 // must keep that meaning, or replicas would diverge.
 constexpr uint32_t kNullRemovesFormat = 4;
+// First format with change_bytes_max, the limit on the total size of the resulting payloads.
 constexpr uint32_t kChangeBytesFormat = 3;
 // Defaults for entries that omit the limits. Changing them would make replicas diverge.
 constexpr uint64_t kDefaultPayloadBytesMax = 1 << 20;
@@ -104,10 +112,10 @@ bool RequiresSparseFormat(const VectorConfig& config) {
   return config.kind != VectorKind::kDense || config.metric == Metric::kManhattan;
 }
 
-// Returns the lowest format that can represent the description.
-uint32_t MinFormatFor(const DescriptionPtr& description) {
-  if (!description->slots.empty()) return kVectorChangeFormat;
-  const auto& vectors = description->vectors;
+// Returns the lowest format that can represent the descriptor.
+uint32_t MinFormatFor(const ShardDescriptorPtr& descriptor) {
+  if (!descriptor->slots.empty()) return kVectorChangeFormat;
+  const auto& vectors = descriptor->vectors;
   return std::any_of(vectors.begin(), vectors.end(), RequiresSparseFormat) ? kSparseFormat
                                                                            : kRangeVersionFormat;
 }
@@ -144,14 +152,14 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
     command->set_via_alias(header.catalog.via_alias);
     format = std::max(format, kFenceFormat);
   }
-  if (header.not_after != 0) {
-    command->set_not_after(header.not_after);
-    format =
-        std::max(format, command->has_change_bytes_max() ? kWrittenPointsFormat : kNotAfterFormat);
+  if (header.max_mod_index != 0) {
+    command->set_max_mod_index(header.max_mod_index);
+    format = std::max(format,
+                      command->has_change_bytes_max() ? kWrittenPointsFormat : kMaxModIndexFormat);
   }
-  if (header.description != nullptr) {
-    EncodeDescription(*header.description, command->mutable_description());
-    format = std::max(format, MinFormatFor(header.description));
+  if (header.descriptor != nullptr) {
+    EncodeDescriptor(*header.descriptor, command->mutable_shard_descriptor());
+    format = std::max(format, MinFormatFor(header.descriptor));
   }
   command->set_format(format);
   std::string encoded;
@@ -159,25 +167,25 @@ std::string EncodeCommand(const WriteOp& op, const CommandHeader& header) {
   return encoded;
 }
 
-std::string EncodeDescriptionCommand(const DescriptionPtr& description) {
+std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor) {
   pb::ShardCommand command;
-  EncodeDescription(*description, command.mutable_description());
-  command.set_format(MinFormatFor(description));
+  EncodeDescriptor(*descriptor, command.mutable_shard_descriptor());
+  command.set_format(MinFormatFor(descriptor));
   std::string encoded;
   VECTRON_CHECK(command.SerializeToString(&encoded));
   return encoded;
 }
 
-std::string EncodeFenceCommand(const Fence& fence, const Description& description,
+std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
                                const std::vector<VectorConfig>* desired_vectors) {
   pb::ShardCommand command;
-  EncodeDescription(description, command.mutable_description());
+  EncodeDescriptor(descriptor, command.mutable_shard_descriptor());
   command.mutable_fence()->set_by_name(fence.by_name);
   command.mutable_fence()->set_by_alias(fence.by_alias);
   if (desired_vectors != nullptr) {
     EncodeDesiredVectors(*desired_vectors, command.mutable_desired_vectors());
   }
-  const bool fits_old_format = desired_vectors == nullptr && description.slots.empty();
+  const bool fits_old_format = desired_vectors == nullptr && descriptor.slots.empty();
   command.set_format(fits_old_format ? kFenceFormat : kVectorChangeFormat);
   return command.SerializeAsString();
 }
@@ -196,11 +204,11 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
   }
   if (message->format() == 0) return Malformed("missing format");
   Command decoded;
-  // Without this check, an unknown operation with a description would be mistaken for a
-  // description-only entry.
+  // Without this check, an unknown operation with a descriptor would be mistaken for a
+  // descriptor-only entry.
   if (!message->GetReflection()->GetUnknownFields(*message).empty())
     return Malformed("unknown field");
-  if (message->op_case() != pb::ShardCommand::OP_NOT_SET || !message->has_description()) {
+  if (message->op_case() != pb::ShardCommand::OP_NOT_SET || !message->has_shard_descriptor()) {
     StatusOr<WriteOp> op = DecodeWriteOp(*message);
     if (!op.ok()) return Malformed(std::string(op.status().message()));
     decoded.op = *std::move(op);
@@ -226,7 +234,7 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
     }
   }
   header.range_version = message->range_version();
-  header.not_after = message->not_after();
+  header.max_mod_index = message->max_mod_index();
   if (message->has_work_max()) header.work_max = message->work_max();
   header.catalog = {message->catalog_version(), message->via_alias()};
   if (message->has_fence()) {
@@ -236,9 +244,10 @@ StatusOr<Command> DecodeCommand(std::string_view command) {
     VECTRON_ASSIGN_OR_RETURN(decoded.desired_vectors,
                              DecodeDesiredVectors(message->desired_vectors()));
   }
-  if (message->has_description()) {
-    VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(message->description()));
-    header.description = std::make_shared<const Description>(std::move(description));
+  if (message->has_shard_descriptor()) {
+    VECTRON_ASSIGN_OR_RETURN(ShardDescriptor descriptor,
+                             DecodeDescriptor(message->shard_descriptor()));
+    header.descriptor = std::make_shared<const ShardDescriptor>(std::move(descriptor));
   }
   return decoded;
 }

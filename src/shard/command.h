@@ -12,7 +12,7 @@
 #include "model/fence.h"
 #include "model/limits.h"
 #include "model/payload/filter.h"
-#include "shard/description.h"
+#include "shard/shard_descriptor.h"
 
 // Encoding of a shard's log entries and their results (vectron/internal/shard.proto).
 
@@ -33,9 +33,9 @@ struct CommandHeader {
   uint64_t range_version = 0;
   // If nonzero, points that are missing or were written after this log index are skipped. Does not
   // apply to upserts.
-  uint64_t not_after = 0;
-  // The shard's description if the log may not contain it yet, otherwise null.
-  DescriptionPtr description;
+  uint64_t max_mod_index = 0;
+  // The shard's descriptor if the log may not contain it yet, otherwise null.
+  ShardDescriptorPtr descriptor;
   // The catalog version that the write was routed with. Checked against the shard's fence
   // (model/fence.h) at apply time.
   CatalogStamp catalog = {};
@@ -45,7 +45,7 @@ struct CommandHeader {
 };
 
 struct Command {
-  std::optional<WriteOp> op;  // Unset if the entry only carries a description.
+  std::optional<WriteOp> op;  // Unset if the entry only carries a descriptor.
   CommandHeader header;
   NullMember null_member = NullMember::kRemoves;  // Meaning of null in SetPayload.
   std::optional<Fence> fence = {};                // Mutually exclusive with `op`.
@@ -60,13 +60,13 @@ struct Command {
 
 // Encodes a validated write as a log entry.
 std::string EncodeCommand(const WriteOp& op, const CommandHeader& header = {});
-// Encodes an entry that carries only the description. It also serves as a mark: a log position at
+// Encodes an entry that carries only the descriptor. It also serves as a mark: a log position at
 // which every replica records its state hash for Shard::Verify.
-std::string EncodeDescriptionCommand(const DescriptionPtr& description);
+std::string EncodeDescriptorCommand(const ShardDescriptorPtr& descriptor);
 // Encodes an entry that raises the fence. It may be the first command in the log, so it carries the
-// description. If `desired_vectors` is not null, the shard also adds and removes vectors to match,
+// descriptor. If `desired_vectors` is not null, the shard also adds and removes vectors to match,
 // which requires feature::kVectorChanges.
-std::string EncodeFenceCommand(const Fence& fence, const Description& description,
+std::string EncodeFenceCommand(const Fence& fence, const ShardDescriptor& descriptor,
                                const std::vector<VectorConfig>* desired_vectors = nullptr);
 
 // Returns CORRUPTION for malformed input and INCOMPATIBLE_FORMAT for an entry written by a newer

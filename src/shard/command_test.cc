@@ -147,53 +147,53 @@ TEST(CommandTest, TotalChangeSizeLimitIsStoredInEntry) {
   EXPECT_EQ(command.format(), 1u);
 }
 
-Description SampleDescription() {
-  Description description;
-  description.vectors.resize(2);
-  description.vectors[0].dimension = 3;
-  description.vectors[1] = {"other", 70, Metric::kCosine, Quantization::kNone, {8, 30, 40}};
-  description.range = {5, 1000};
-  description.version = 7;
-  return description;
+ShardDescriptor SampleDescriptor() {
+  ShardDescriptor descriptor;
+  descriptor.vectors.resize(2);
+  descriptor.vectors[0].dimension = 3;
+  descriptor.vectors[1] = {"other", 70, Metric::kCosine, Quantization::kNone, {8, 30, 40}};
+  descriptor.range = {5, 1000};
+  descriptor.version = 7;
+  return descriptor;
 }
 
-TEST(CommandTest, DescriptionRoundTrips) {
-  const auto description = std::make_shared<const Description>(SampleDescription());
+TEST(CommandTest, DescriptorRoundTrips) {
+  const auto descriptor = std::make_shared<const ShardDescriptor>(SampleDescriptor());
   const auto write = DecodeCommand(
-      EncodeCommand(ClearPayload{{PointId(1)}}, {.range_version = 7, .description = description}));
+      EncodeCommand(ClearPayload{{PointId(1)}}, {.range_version = 7, .descriptor = descriptor}));
   ASSERT_TRUE(write.ok()) << write.status();
   EXPECT_EQ(write->header.range_version, 7u);
-  EXPECT_EQ(*write->header.description, *description);
-  const auto description_only = DecodeCommand(EncodeDescriptionCommand(description));
-  ASSERT_TRUE(description_only.ok()) << description_only.status();
-  EXPECT_FALSE(description_only->op.has_value());
-  EXPECT_EQ(*description_only->header.description, *description);
-  // Most entries omit the description.
-  EXPECT_EQ(DecodeCommand(EncodeCommand(ClearPayload{{PointId(1)}}))->header.description, nullptr);
+  EXPECT_EQ(*write->header.descriptor, *descriptor);
+  const auto descriptor_only = DecodeCommand(EncodeDescriptorCommand(descriptor));
+  ASSERT_TRUE(descriptor_only.ok()) << descriptor_only.status();
+  EXPECT_FALSE(descriptor_only->op.has_value());
+  EXPECT_EQ(*descriptor_only->header.descriptor, *descriptor);
+  // Most entries omit the descriptor.
+  EXPECT_EQ(DecodeCommand(EncodeCommand(ClearPayload{{PointId(1)}}))->header.descriptor, nullptr);
 }
 
-TEST(CommandTest, InvalidDescriptionIsCorruption) {
-  const auto reason = [](const Description& description) {
-    return ReasonOf(DecodeDescription(EncodeDescription(description)).status());
+TEST(CommandTest, InvalidDescriptorIsCorruption) {
+  const auto reason = [](const ShardDescriptor& descriptor) {
+    return ReasonOf(DecodeDescriptor(EncodeDescriptor(descriptor)).status());
   };
-  EXPECT_EQ(reason(SampleDescription()), Reason::kNone);
-  for (const auto& corruption : std::vector<std::function<void(Description*)>>{
-           [](Description* d) { d->vectors[0].datatype = static_cast<Datatype>(77); },
-           [](Description* d) { d->vectors[0].dimension = 0; },
-           [](Description* d) { d->vectors[0].name = "other"; },
-           [](Description* d) { d->vectors[0].metric = static_cast<Metric>(77); },
-           [](Description* d) { d->vectors[0].quantization = static_cast<Quantization>(77); },
-           [](Description* d) { d->vectors[0].hnsw.m = 1 << 20; },
-           [](Description* d) {
+  EXPECT_EQ(reason(SampleDescriptor()), Reason::kNone);
+  for (const auto& corruption : std::vector<std::function<void(ShardDescriptor*)>>{
+           [](ShardDescriptor* d) { d->vectors[0].datatype = static_cast<Datatype>(77); },
+           [](ShardDescriptor* d) { d->vectors[0].dimension = 0; },
+           [](ShardDescriptor* d) { d->vectors[0].name = "other"; },
+           [](ShardDescriptor* d) { d->vectors[0].metric = static_cast<Metric>(77); },
+           [](ShardDescriptor* d) { d->vectors[0].quantization = static_cast<Quantization>(77); },
+           [](ShardDescriptor* d) { d->vectors[0].hnsw.m = 1 << 20; },
+           [](ShardDescriptor* d) {
              d->range = {2, 1};
            },
-           [](Description* d) { d->version = 0; },
+           [](ShardDescriptor* d) { d->version = 0; },
        }) {
-    Description description = SampleDescription();
-    corruption(&description);
-    EXPECT_EQ(reason(description), Reason::kCorruption);
+    ShardDescriptor descriptor = SampleDescriptor();
+    corruption(&descriptor);
+    EXPECT_EQ(reason(descriptor), Reason::kCorruption);
   }
-  EXPECT_EQ(ReasonOf(DecodeDescription("\xff\x01garbage").status()), Reason::kCorruption);
+  EXPECT_EQ(ReasonOf(DecodeDescriptor("\xff\x01garbage").status()), Reason::kCorruption);
 }
 
 TEST(CommandTest, WriteResultRoundTrips) {

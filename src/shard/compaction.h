@@ -54,7 +54,7 @@ class Compaction {
   // Captured by Begin.
   LogIndex log_index_;
   uint64_t store_sequence_ = 0;
-  Garbage garbage_;
+  GarbageStats garbage_;
 };
 
 }  // namespace vectron::shard

@@ -72,7 +72,7 @@ TEST_F(CompactionTest, RemovesOneDeletedPointFromAllFilesAfterARestart) {
 
 TEST_F(CompactionTest, FreesScatteredVectorsWithoutDisturbingFilteredSearches) {
   constexpr uint64_t kCount = 2000;
-  VectorConfig& config = options_.description.vectors[0];
+  VectorConfig& config = options_.descriptor.vectors[0];
   config.dimension = 2048;
   config.hnsw.m = 4;
   config.hnsw.ef_construction = 8;

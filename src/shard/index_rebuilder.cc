@@ -138,10 +138,10 @@ StatusOr<IndexRebuilder::Step> IndexRebuilder::Advance(const std::vector<VectorC
     return status;
   }
   if (progress->stats.unindexed_vector_count > kRebuildBacklogMax) return Step::kWaiting;
-  Description description = *state->store->description();
-  description.vectors[number] = config;
-  VECTRON_RETURN_IF_ERROR(states_.ChangeDescription(
-      std::make_shared<const Description>(std::move(description)), options_, environment_));
+  ShardDescriptor descriptor = *state->store->descriptor();
+  descriptor.vectors[number] = config;
+  VECTRON_RETURN_IF_ERROR(states_.ChangeDescriptor(
+      std::make_shared<const ShardDescriptor>(std::move(descriptor)), options_, environment_));
   VECTRON_LOG_INFO("shard {}: rebuilt the index of vector \"{}\"", options_.shard.value(),
                    config.name);
   return Step::kSwitched;

@@ -18,10 +18,10 @@ namespace vectron::shard {
 struct FilterContext;
 struct ShardState;
 
-// Creates a shard's PayloadIndexes and builds their columns concurrently with writes: on demand for
-// a filtered read, and in the background for declared indexes. Shard::Apply keeps existing columns
-// up to date. The indexes and the build status are stored in ShardState, so that a snapshot restore
-// replaces them together with the data.
+// Creates a shard's PayloadIndexes and builds their columns (the in-memory indexes of single
+// payload fields) concurrently with writes: on demand for a filtered read, and in the background
+// for declared indexes. Shard::Apply keeps existing columns up to date. The indexes and the build
+// status are stored in ShardState, so that a snapshot restore replaces them together with the data.
 //
 // Invariants: at most one build runs per state. A column is installed only under the apply mutex,
 // after it has caught up with all applied entries.

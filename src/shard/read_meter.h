@@ -11,7 +11,7 @@
 
 namespace vectron::shard {
 
-// Enforces a read's limits and charges its records to this thread's budget. Not thread-safe.
+// Enforces a read's limits and charges its records to the request's work budget. Not thread-safe.
 class ReadMeter {
  public:
   explicit ReadMeter(const ReadLimits& limits) : limits_(limits) {}

@@ -23,7 +23,7 @@ struct VectorSlot {
   bool operator==(const VectorSlot&) const = default;
 };
 
-// The named vectors of a shard. Empty until the shard has a description. A vector's number is its
+// The named vectors of a shard. Empty until the shard has a descriptor. A vector's number is its
 // position in the schema; it appears in storage keys and never changes. Immutable.
 class Schema {
  public:

@@ -61,14 +61,14 @@ std::vector<PointId> TouchedIds(const WriteOp& write) {
   return ids;
 }
 
-// Returns the description to install before `command`, the entry at `index`, is applied to
+// Returns the descriptor to install before `command`, the entry at `index`, is applied to
 // `stored`. Returns null if `current` is already correct.
-DescriptionPtr DescriptionNeededBy(const Command& command, LogIndex index,
-                                   const Description& current, const StoreState& stored) {
+ShardDescriptorPtr DescriptorNeededBy(const Command& command, LogIndex index,
+                                      const ShardDescriptor& current, const StoreState& stored) {
   // An initial replica that was created late took its vectors from a newer map than the others.
-  // While the replica is empty, the description in the log overrides its own. A later fence entry
+  // While the replica is empty, the descriptor in the log overrides its own. A later fence entry
   // applies the vector change again.
-  const DescriptionPtr& logged = command.header.description;
+  const ShardDescriptorPtr& logged = command.header.descriptor;
   const bool is_unmodified =
       stored.fence.version() == 0 && stored.hash.point_count == 0 && current.slots.empty();
   if (is_unmodified && logged != nullptr && !HasSameVectors(*logged, current)) return logged;
@@ -76,9 +76,10 @@ DescriptionPtr DescriptionNeededBy(const Command& command, LogIndex index,
       command.fence->version() <= stored.fence.version()) {
     return nullptr;
   }
-  Description next = WithDesiredVectors(current, *command.desired_vectors, stored.fence.version(),
-                                        command.fence->version(), index.value());
-  return next == current ? nullptr : std::make_shared<const Description>(std::move(next));
+  ShardDescriptor next =
+      WithDesiredVectors(current, *command.desired_vectors, stored.fence.version(),
+                         command.fence->version(), index.value());
+  return next == current ? nullptr : std::make_shared<const ShardDescriptor>(std::move(next));
 }
 
 }  // namespace
@@ -106,7 +107,7 @@ StatusOr<std::shared_ptr<Shard>> Shard::Open(const ShardOptions& options,
   }
   ShardState::InitialState initial;
   if (!is_new || !options.is_joining) {
-    initial.description = std::make_shared<const Description>(options.description);
+    initial.descriptor = std::make_shared<const ShardDescriptor>(options.descriptor);
   }
   VECTRON_ASSIGN_OR_RETURN(
       auto state,
@@ -149,9 +150,9 @@ LogIndex Shard::ServeableIndex() const {
   return states_.Current().serveable_from;
 }
 
-DescriptionPtr Shard::description() const {
+ShardDescriptorPtr Shard::descriptor() const {
   const auto guard = states_.Enter();
-  return states_.Current().store->description();
+  return states_.Current().store->descriptor();
 }
 
 Status Shard::CheckRoute(uint64_t range_version) const {
@@ -162,7 +163,7 @@ Status Shard::CheckRoute(uint64_t range_version) const {
 // Called during apply, so the result must depend only on the replicated state.
 Status Shard::CheckRouteIn(const ShardState& state, uint64_t range_version) const {
   const uint64_t current_version =
-      state.is_uninitialized() ? 0 : state.store->description()->version;
+      state.is_uninitialized() ? 0 : state.store->descriptor()->version;
   if (range_version == current_version) return OkStatus();
   return MakeError(
       range_version < current_version ? Reason::kStaleEpoch : Reason::kUnavailable,
@@ -177,9 +178,9 @@ Fence Shard::fence() const {
   return {state.fence_by_name, by_alias};
 }
 
-bool Shard::IsDescriptionInLog() const {
+bool Shard::IsDescriptorInLog() const {
   const auto guard = states_.Enter();
-  return states_.Current().is_description_in_log.load(std::memory_order_relaxed);
+  return states_.Current().is_descriptor_in_log.load(std::memory_order_relaxed);
 }
 
 LogIndex Shard::DurableIndex() const {
@@ -257,7 +258,7 @@ StatusOr<std::vector<ApplyResult>> Shard::Apply(std::span<const CommittedEntry> 
         unreported_results_[LogIndex(index++)] = std::move(result);
       return batch_results.status();
     }
-    if (batch_results->empty()) state = states_.Shared();  // the description has changed
+    if (batch_results->empty()) state = states_.Shared();  // the descriptor has changed
     entries = entries.subspan(batch_results->size());
     std::move(batch_results->begin(), batch_results->end(), std::back_inserter(results));
   }
@@ -290,7 +291,7 @@ Status Shard::Replay(ShardState& state, std::span<const CommittedEntry> entries)
   for (const CommittedEntry& entry : entries) {
     if (entry.command.empty()) continue;
     VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
-    if (command.header.description != nullptr) state.is_description_in_log = true;
+    if (command.header.descriptor != nullptr) state.is_descriptor_in_log = true;
     if (!command.op.has_value()) continue;
     VECTRON_RETURN_IF_ERROR(state.RecordIfCorrupt(ReconcileIndex(state, TouchedIds(*command.op))));
   }
@@ -333,9 +334,9 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyNext(std::shared_ptr<ShardState>*
 
 Status Shard::InitializeFromLog(const ShardState& uninitialized, const CommittedEntry& entry) {
   VECTRON_ASSIGN_OR_RETURN(const Command command, Decode(entry));
-  ShardState::InitialState initial{command.header.description, uninitialized.applied()};
-  if (initial.description == nullptr) {
-    initial.description = std::make_shared<const Description>(options_.description);
+  ShardState::InitialState initial{command.header.descriptor, uninitialized.applied()};
+  if (initial.descriptor == nullptr) {
+    initial.descriptor = std::make_shared<const ShardDescriptor>(options_.descriptor);
   }
   return ReplaceState([&](const std::string& next) {
     return ShardState::Open(next, ShardState::Mode::kCreate, initial, options_, environment_,
@@ -353,12 +354,12 @@ StatusOr<Command> Shard::Decode(const CommittedEntry& entry) const {
 StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
                                                      std::span<const CommittedEntry> entries) {
   WriteStage stage(*state.store, *state.index, state.store_state);
-  DescriptionPtr required_description;
+  ShardDescriptorPtr required_descriptor;
   StatusOr<std::vector<ApplyResult>> results =
-      StageBatch(state, entries, &stage, &required_description);
-  if (required_description != nullptr) {
+      StageBatch(state, entries, &stage, &required_descriptor);
+  if (required_descriptor != nullptr) {
     VECTRON_RETURN_IF_ERROR(
-        states_.ChangeDescription(std::move(required_description), options_, environment_));
+        states_.ChangeDescriptor(std::move(required_descriptor), options_, environment_));
     return results;
   }
   apply_work_ += stage.work_used();
@@ -387,7 +388,7 @@ StatusOr<std::vector<ApplyResult>> Shard::ApplyBatch(ShardState& state,
 StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
                                                      std::span<const CommittedEntry> entries,
                                                      WriteStage* stage,
-                                                     DescriptionPtr* required_description) {
+                                                     ShardDescriptorPtr* required_descriptor) {
   std::vector<ApplyResult> results;
   std::vector<consensus::SessionChange> session_changes;
   for (const CommittedEntry& entry : entries) {
@@ -402,11 +403,11 @@ StatusOr<std::vector<ApplyResult>> Shard::StageBatch(ShardState& state,
       continue;
     }
     VECTRON_ASSIGN_OR_RETURN(Command command, Decode(entry));
-    if (command.header.description != nullptr) state.is_description_in_log = true;
-    if (DescriptionPtr next = DescriptionNeededBy(command, entry.index, *state.store->description(),
-                                                  stage->state())) {
+    if (command.header.descriptor != nullptr) state.is_descriptor_in_log = true;
+    if (ShardDescriptorPtr next =
+            DescriptorNeededBy(command, entry.index, *state.store->descriptor(), stage->state())) {
       if (!results.empty()) break;
-      *required_description = std::move(next);
+      *required_descriptor = std::move(next);
       return results;
     }
     if (!command.op.has_value()) {
@@ -599,7 +600,7 @@ Status Shard::RestoreSnapshot(const std::string& dir) {
       ReplaceState([&](const std::string& next) -> StatusOr<std::shared_ptr<ShardState>> {
         VECTRON_RETURN_IF_ERROR(storage::CloneTree(dir, next, IsMutableFile));
         const ShardState::InitialState initial{
-            std::make_shared<const Description>(options_.description), {}};
+            std::make_shared<const ShardDescriptor>(options_.descriptor), {}};
         return ShardState::Open(next, ShardState::Mode::kFromSnapshot, initial, options_,
                                 environment_, states_.epochs());
       });
@@ -784,7 +785,7 @@ void Shard::Tick() {
   if (state->checkpoint_policy.IsDue(state->index->Counts(), now)) checkpointer_.StartFlush();
 }
 
-Garbage Shard::garbage() const {
+GarbageStats Shard::garbage() const {
   const std::shared_ptr<ShardState> state = states_.Shared();
   MutexLock lock(state->hash_mutex);
   return state->published_garbage;

@@ -24,10 +24,10 @@
 #include "model/payload/filter.h"
 #include "shard/background_runner.h"
 #include "shard/checkpointer.h"
-#include "shard/description.h"
-#include "shard/garbage.h"
+#include "shard/garbage_stats.h"
 #include "shard/index_rebuilder.h"
 #include "shard/payload_indexer.h"
+#include "shard/shard_descriptor.h"
 #include "shard/shard_options.h"
 #include "shard/shard_reader.h"
 #include "shard/state_directory.h"
@@ -128,17 +128,17 @@ class Shard : public consensus::StateMachine {
   // while Apply is updating the vector index. Get and Scroll reflect all entries up to this index.
   // A Search that selects no fields reflects no later entry.
   LogIndex StoredIndex() const;
-  // The shard's description (vector configs and hash range) as of the last applied entry. Null for
+  // The shard's descriptor (vector configs and hash range) as of the last applied entry. Null for
   // an uninitialized replica, which serves no reads.
-  DescriptionPtr description() const;
+  ShardDescriptorPtr descriptor() const;
   // Checks the range version that a request was routed with. Returns STALE_EPOCH if it is older
   // than the shard's, and UNAVAILABLE if it is newer.
   Status CheckRoute(uint64_t range_version) const;
   // The highest fence applied so far: the minimum cluster map version of requests (model/fence.h).
   Fence fence() const;
-  // Returns true if the log is known to contain the description. Until then, new entries should
+  // Returns true if the log is known to contain the descriptor. Until then, new entries should
   // carry it for replicas that start from the log.
-  bool IsDescriptionInLog() const;
+  bool IsDescriptorInLog() const;
 
   // Upper bound on the log index that any completed read has observed.
   LogIndex SeenIndex() const;
@@ -166,7 +166,7 @@ class Shard : public consensus::StateMachine {
   // second.
   void Tick();
   // Returns the amount of data that a Compaction would reclaim.
-  Garbage garbage() const;
+  GarbageStats garbage() const;
   // The parts that a Compaction works with. They are valid for the lifetime of the shard.
   struct CompactionDependencies {
     const StateHolder* states = nullptr;
@@ -211,7 +211,7 @@ class Shard : public consensus::StateMachine {
   StatusOr<StateHash> ComputeStateHash() const;
   // Reads all stored data and returns CORRUPTION if it does not match the maintained hash.
   // Otherwise returns the hash as of `mark`. A mark is the log index of an entry, encoded with
-  // EncodeDescriptionCommand, at which every replica records its hash for comparison. Returns
+  // EncodeDescriptorCommand, at which every replica records its hash for comparison. Returns
   // UNAVAILABLE unless this replica applied that entry recently and since it was opened. Calls
   // `check_cancelled` every few points and stops if it returns an error.
   StatusOr<StateHash> Verify(LogIndex mark, const std::function<Status()>& check_cancelled) const;
@@ -242,17 +242,17 @@ class Shard : public consensus::StateMachine {
   StatusOr<Command> Decode(const consensus::CommittedEntry& entry) const;
   Status CheckRouteIn(const ShardState& state, uint64_t range_version) const;
   // Applies as many entries as fit in one write batch and returns their results. If the first entry
-  // requires a different description, only installs that description, which replaces the
+  // requires a different descriptor, only installs that descriptor, which replaces the
   // ShardState, and returns no results.
   StatusOr<std::vector<consensus::ApplyResult>> ApplyBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Adds the writes of a prefix of `entries` to `stage` and returns their results. If the first
-  // entry requires a different description, stages nothing and stores that description in
-  // `*required_description`.
+  // entry requires a different descriptor, stages nothing and stores that descriptor in
+  // `*required_descriptor`.
   StatusOr<std::vector<consensus::ApplyResult>> StageBatch(
       ShardState& state, std::span<const consensus::CommittedEntry> entries, WriteStage* stage,
-      DescriptionPtr* required_description) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
+      ShardDescriptorPtr* required_descriptor) ABSL_EXCLUSIVE_LOCKS_REQUIRED(states_.apply_mutex());
   // Keeps the `on_disk` vectors that `stage` replaces readable for concurrent searches.
   static Status RetainVectors(ShardState& state, const WriteStage& stage);
   // Returns MEMORY_FULL if the sparse vectors in `stage` would take the process over its limit.

@@ -14,9 +14,9 @@ class ShardMemoryTest : public ShardFixture {
   static constexpr uint64_t kLimitBytes = 64 << 20;
 
   ShardMemoryTest() {
-    options_.description.vectors[0].dimension = 1024;
-    options_.description.vectors[0].hnsw.m = 4;
-    options_.description.vectors[0].hnsw.ef_construction = 8;
+    options_.descriptor.vectors[0].dimension = 1024;
+    options_.descriptor.vectors[0].hnsw.m = 4;
+    options_.descriptor.vectors[0].hnsw.ef_construction = 8;
     ShardEnvironment environment = Environment();
     environment.memory = &memory_;
     shard_ = Shard::Open(options_, environment).value();

@@ -11,7 +11,7 @@
 #include "base/ids.h"
 #include "base/memory_limit.h"
 #include "base/thread_pool.h"
-#include "shard/description.h"
+#include "shard/shard_descriptor.h"
 #include "storage/shared_resources.h"
 
 namespace vectron::shard {
@@ -22,10 +22,10 @@ struct ShardOptions {
   // Set if the Raft log shows that the shard already existed. Open then creates nothing and reports
   // missing files as CORRUPTION.
   bool must_exist = false;
-  // Description for the shard's initial replicas. Ignored if the store already has one.
-  Description description;
+  // Descriptor for the shard's initial replicas. Ignored if the store already has one.
+  ShardDescriptor descriptor;
   // Set for a replica that joins an existing group. It starts uninitialized and reads its
-  // description from the log or a snapshot. `description` is then the fallback for old log entries
+  // descriptor from the log or a snapshot. `descriptor` is then the fallback for old log entries
   // that have none.
   bool is_joining = false;
 
@@ -56,7 +56,7 @@ struct ReadLimits {
   bool allow_one_oversized = true;
   // A page in id order ends once the MemoryBytes of its records reach this limit.
   size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
-  // Default ef for searches that specify none. 0 means the value in the shard's description.
+  // Default ef for searches that specify none. 0 means the value in the shard's descriptor.
   uint32_t ef = 0;
 };
 

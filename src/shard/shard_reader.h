@@ -32,7 +32,7 @@ struct ShardState;
 //
 // Thread-safe, with no mutable state of its own. A read that needs no payload indexes takes none of
 // the shard's locks. Other reads first get a read view from PayloadIndexer, outside the epoch
-// guard, which may wait for Apply or for a column build.
+// guard, which may wait for Apply or for a payload field index to be built.
 class ShardReader {
  public:
   // All arguments must outlive this object.
@@ -53,7 +53,7 @@ class ShardReader {
 
  private:
   // Returns read(state, filter_context), called under an epoch guard. The context is null if
-  // `filter` is empty. If `values_path` is not null, the column for that path is prepared too.
+  // `filter` is empty. If `values_path` is not null, the field index for that path is prepared too.
   template <typename Read>
   auto ReadFrom(const FilterRef& filter, Read&& read,
                 const PayloadPath* values_path = nullptr) const;

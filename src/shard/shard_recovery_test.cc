@@ -192,7 +192,7 @@ TEST_F(ShardRecoveryTest, CorruptIndexCheckpointIsRebuiltFromStore) {
 // Open verifies the checksums of all data that it reads.
 TEST_F(ShardRecoveryTest, OpenReportsCorruptStoreFileByName) {
   Random random(5);
-  options_.description.vectors[0].dimension = 100;  // large enough for blob files
+  options_.descriptor.vectors[0].dimension = 100;  // large enough for blob files
   Start();
   WriteMany(60, &random);
   ASSERT_TRUE(shard_->Close().ok());
@@ -228,7 +228,7 @@ TEST_F(ShardRecoveryTest, OpenReportsCorruptStoreFileByName) {
 // Scrubbing finds corruption in data that Open does not read.
 TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
   Random random(13);
-  options_.description.vectors[0].dimension = 100;
+  options_.descriptor.vectors[0].dimension = 100;
   Start();
   WriteMany(60, &random);
   ASSERT_TRUE(shard_->Close().ok());
@@ -277,7 +277,7 @@ TEST_F(ShardRecoveryTest, ScrubDetectsCorruptionAndShardStopsServing) {
 }
 
 TEST_F(ShardRecoveryTest, ReadDetectsCorruptionAndShardStopsServing) {
-  options_.description.vectors[0].dimension = 100;
+  options_.descriptor.vectors[0].dimension = 100;
   Start();
   for (uint64_t id = 0; id < 20; ++id) {
     ASSERT_TRUE(
@@ -302,7 +302,7 @@ TEST_F(ShardRecoveryTest, ReadDetectsCorruptionAndShardStopsServing) {
 }
 
 TEST_F(ShardRecoveryTest, SnapshotIsFullyVerifiedBeforeInstall) {
-  options_.description.vectors[0].dimension = 100;
+  options_.descriptor.vectors[0].dimension = 100;
   Random random(15);
   Start();
   WriteMany(40, &random);
@@ -393,19 +393,19 @@ TEST_F(ShardRecoveryTest, NewerStoreFormatIsRejected) {
 }
 
 // The current cluster map may be newer or older than the shard's log.
-TEST_F(ShardRecoveryTest, StoredDescriptionOverridesOptions) {
+TEST_F(ShardRecoveryTest, StoredDescriptorOverridesOptions) {
   Random random(6);
   Start();
   WriteMany(20, &random);
   MakeDurable();
   Kill();
-  const Description description = options_.description;
-  options_.description.vectors.pop_back();
-  options_.description.vectors[0].dimension = 4;
-  options_.description.version = 2;
+  const ShardDescriptor descriptor = options_.descriptor;
+  options_.descriptor.vectors.pop_back();
+  options_.descriptor.vectors[0].dimension = 4;
+  options_.descriptor.version = 2;
   Start();
-  EXPECT_EQ(*shard_->description(), description);
-  options_.description = description;
+  EXPECT_EQ(*shard_->descriptor(), descriptor);
+  options_.descriptor = descriptor;
   ExpectEqualToModel();
 }
 
@@ -417,8 +417,8 @@ TEST_F(ShardRecoveryTest, StoreFormatV1IsUpgraded) {
   MakeDurable();
   const std::string dir = StateDir() + "/store";
   Kill();
-  vectron::internal::ShardDescription old;
-  for (const VectorConfig& config : options_.description.vectors) {
+  vectron::internal::ShardDescriptor old;
+  for (const VectorConfig& config : options_.descriptor.vectors) {
     auto* vector = old.add_vectors();
     vector->set_name(config.name);
     vector->set_dimension(config.dimension);
@@ -434,25 +434,25 @@ TEST_F(ShardRecoveryTest, StoreFormatV1IsUpgraded) {
     ASSERT_TRUE((*store)->database().Flush().ok());
   }
   const ShardOptions original = options_;
-  options_.description.vectors[1].dimension = 4;
+  options_.descriptor.vectors[1].dimension = 4;
   const Status status = TryStart();
   EXPECT_EQ(ReasonOf(status), Reason::kIncompatibleFormat);
   EXPECT_THAT(ErrorText(status), HasSubstr("\"small\""));
   options_ = original;
-  options_.description.vectors.pop_back();
+  options_.descriptor.vectors.pop_back();
   EXPECT_EQ(ReasonOf(TryStart()), Reason::kIncompatibleFormat);
   // The order in the options does not matter. The stored order is kept.
   options_ = original;
-  std::swap(options_.description.vectors[0], options_.description.vectors[1]);
-  options_.description.range = {0, 1000};
+  std::swap(options_.descriptor.vectors[0], options_.descriptor.vectors[1]);
+  options_.descriptor.range = {0, 1000};
   Start();
-  EXPECT_EQ(shard_->description()->vectors, original.description.vectors);
-  EXPECT_EQ(shard_->description()->range, options_.description.range);
+  EXPECT_EQ(shard_->descriptor()->vectors, original.descriptor.vectors);
+  EXPECT_EQ(shard_->descriptor()->range, options_.descriptor.range);
   options_ = original;
   ExpectEqualToModel();
   Kill();
   Start();
-  EXPECT_EQ(shard_->description()->range, (HashRange{0, 1000}));
+  EXPECT_EQ(shard_->descriptor()->range, (HashRange{0, 1000}));
 }
 
 TEST_F(ShardRecoveryTest, ShardCannotBeOpenedTwice) {

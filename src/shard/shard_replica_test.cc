@@ -11,7 +11,7 @@ namespace {
 
 class ShardReplicaTest : public ShardFixture {
  protected:
-  ShardReplicaTest() { options_.description.version = 3; }
+  ShardReplicaTest() { options_.descriptor.version = 3; }
 
   // Opens a joining replica whose options do not match the log, as happens after the cluster map
   // has changed.
@@ -19,8 +19,8 @@ class ShardReplicaTest : public ShardFixture {
     ShardOptions options = options_;
     options.dir = dir_.Join("joining");
     options.is_joining = true;
-    options.description.version = 9;
-    options.description.vectors.resize(1);
+    options.descriptor.version = 9;
+    options.descriptor.vectors.resize(1);
     auto shard = Shard::Open(options, Environment());
     EXPECT_TRUE(shard.ok()) << shard.status();
     return *std::move(shard);
@@ -36,26 +36,26 @@ class ShardReplicaTest : public ShardFixture {
     return replica->Apply(entries).status();
   }
 
-  DescriptionPtr SharedDescription() {
-    return std::make_shared<const Description>(options_.description);
+  ShardDescriptorPtr SharedDescriptor() {
+    return std::make_shared<const ShardDescriptor>(options_.descriptor);
   }
   void AppendEntry(std::string command) { log_.push_back({{}, std::move(command)}); }
 };
 
-TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromLog) {
+TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptorFromLog) {
   Start();
-  EXPECT_FALSE(shard_->IsDescriptionInLog());
+  EXPECT_FALSE(shard_->IsDescriptorInLog());
   AppendEntry("");  // a new leader's no-op entry
   AppendEntry("");
   AppendEntry(EncodeCommand(UpsertPoints{{{PointId(1), {{"small", {1, 2, 3}}}, ""}}},
-                            {.range_version = 3, .description = SharedDescription()}));
+                            {.range_version = 3, .descriptor = SharedDescriptor()}));
   AppendEntry(EncodeCommand(UpsertPoints{{{PointId(2), {{"small", {1, 2, 4}}}, ""}}},
                             {.range_version = 3}));
   Replay();
-  EXPECT_TRUE(shard_->IsDescriptionInLog());
+  EXPECT_TRUE(shard_->IsDescriptorInLog());
 
   std::shared_ptr<Shard> other = OpenJoining();
-  EXPECT_EQ(other->description(), nullptr);
+  EXPECT_EQ(other->descriptor(), nullptr);
   const auto early_read = other->Get(std::vector<PointId>{PointId(1)}, {});
   EXPECT_EQ(ReasonOf(early_read.status()), Reason::kUnavailable) << early_read.status();
   ASSERT_EQ(ApplyUpTo(other.get(), 2), OkStatus());
@@ -67,34 +67,34 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromLog) {
     ASSERT_EQ(ApplyUpTo(other.get(), last), OkStatus());
     EXPECT_EQ(other->AppliedIndex(), LogIndex(last));
   }
-  EXPECT_EQ(*other->description(), options_.description);
+  EXPECT_EQ(*other->descriptor(), options_.descriptor);
   EXPECT_EQ(other->CurrentStateHash(), shard_->CurrentStateHash());
   EXPECT_EQ(other->Stats().point_count, 2u);
 }
 
-TEST_F(ShardReplicaTest, DescriptionOnlyEntryInitializesReplica) {
+TEST_F(ShardReplicaTest, DescriptorOnlyEntryInitializesReplica) {
   Start();
-  AppendEntry(EncodeDescriptionCommand(SharedDescription()));
+  AppendEntry(EncodeDescriptorCommand(SharedDescriptor()));
   Replay();
   const std::shared_ptr<Shard> other = OpenJoining();
   ASSERT_EQ(ApplyUpTo(other.get(), 1), OkStatus());
-  EXPECT_EQ(*other->description(), options_.description);
+  EXPECT_EQ(*other->descriptor(), options_.descriptor);
   const auto found = other->Search({.vector_name = "small", .vector = {1, 2, 3}}, {});
   ASSERT_TRUE(found.ok()) << found.status();
   EXPECT_TRUE(found->empty());
 }
 
-// Logs from earlier versions contain no description.
-TEST_F(ShardReplicaTest, LogWithoutDescriptionFallsBackToOptions) {
+// Logs from earlier versions contain no descriptor.
+TEST_F(ShardReplicaTest, LogWithoutDescriptorFallsBackToOptions) {
   Start();
   ASSERT_TRUE(Upsert({{PointId(1), {{"", std::vector<float>(8, 1)}}, ""}}).ok());
   const std::shared_ptr<Shard> other = OpenJoining();
   ASSERT_EQ(ApplyUpTo(other.get(), 1), OkStatus());
-  EXPECT_EQ(other->description()->version, 9u);
+  EXPECT_EQ(other->descriptor()->version, 9u);
   EXPECT_EQ(other->Stats().point_count, 1u);
 }
 
-TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromSnapshot) {
+TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptorFromSnapshot) {
   Random random(3);
   Start();
   for (uint64_t id = 1; id <= 50; ++id) ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random)}).ok());
@@ -102,7 +102,7 @@ TEST_F(ShardReplicaTest, JoiningReplicaReadsDescriptionFromSnapshot) {
   ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
   std::shared_ptr<Shard> other = OpenJoining();
   ASSERT_EQ(other->RestoreSnapshot(dir), OkStatus());
-  EXPECT_EQ(*other->description(), options_.description);
+  EXPECT_EQ(*other->descriptor(), options_.descriptor);
   ExpectEqualToModel(*other);
   ASSERT_TRUE(Upsert({MakePoint(PointId(51), &random)}).ok());
   ASSERT_EQ(ApplyUpTo(other.get(), 51), OkStatus());
@@ -139,9 +139,9 @@ TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
     log_.push_back({{.session = 5, .sequence = id}, EncodeCommand(op, {.catalog = stamp})});
   };
   write(1, {4, false});
-  AppendEntry(EncodeFenceCommand({5, 8}, *SharedDescription()));
-  AppendEntry(EncodeFenceCommand({2, 2}, *SharedDescription()));  // an outdated fence has no effect
-  write(1, {4, false});  // a retry gets the original result
+  AppendEntry(EncodeFenceCommand({5, 8}, *SharedDescriptor()));
+  AppendEntry(EncodeFenceCommand({2, 2}, *SharedDescriptor()));  // an outdated fence has no effect
+  write(1, {4, false});                                          // a retry gets the original result
   write(2, {4, false});
   write(3, {7, true});
   write(4, {7, false});
@@ -158,7 +158,7 @@ TEST_F(ShardReplicaTest, AFenceRejectsOlderWritesAndSurvivesARestart) {
 
 TEST_F(ShardReplicaTest, AnUnknownOperationStopsTheReplica) {
   Start();
-  AppendEntry(EncodeDescriptionCommand(SharedDescription()) + "\xf8\x07\x01");
+  AppendEntry(EncodeDescriptorCommand(SharedDescriptor()) + "\xf8\x07\x01");
   EXPECT_FALSE(ApplyLog(1, 1).ok());
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(0));
 }

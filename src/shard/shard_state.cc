@@ -29,7 +29,7 @@ StatusOr<std::shared_ptr<ShardState>> ShardState::Open(const std::string& path, 
   Store::Options store_options;
   store_options.create_if_missing = mode == Mode::kCreate;
   store_options.dir = path + "/store";
-  store_options.description = initial.description;
+  store_options.descriptor = initial.descriptor;
   store_options.applied = initial.applied;
   store_options.write_buffer_bytes = options.write_buffer_bytes;
   OpenTimes times;

@@ -17,14 +17,14 @@
 #include "consensus/session_table.h"
 #include "model/payload/filter_ref.h"
 #include "shard/checkpoint_policy.h"
-#include "shard/description.h"
 #include "shard/fields/payload_indexes.h"
-#include "shard/garbage.h"
+#include "shard/garbage_stats.h"
 #include "shard/index_checkpoints.h"
 #include "shard/point_index.h"
 #include "shard/read_epochs.h"
 #include "shard/restart_reservation.h"
 #include "shard/sets/id_set_versions.h"
+#include "shard/shard_descriptor.h"
 #include "shard/shard_options.h"
 #include "shard/state_hash.h"
 #include "shard/store.h"
@@ -50,7 +50,7 @@ struct ShardState {
   };
   // Initial contents of a newly created state.
   struct InitialState {
-    DescriptionPtr description;
+    ShardDescriptorPtr descriptor;
     LogIndex applied;
   };
   static StatusOr<std::shared_ptr<ShardState>> Open(const std::string& path, Mode mode,
@@ -77,8 +77,8 @@ struct ShardState {
   }
   LogIndex stored() const { return LogIndex(store_applied.load(std::memory_order_acquire)); }
   bool serveable() const { return applied() >= serveable_from && !is_uninitialized(); }
-  // An uninitialized state has no description yet and cannot hold points.
-  bool is_uninitialized() const { return store->description() == nullptr; }
+  // An uninitialized state has no descriptor yet and cannot hold points.
+  bool is_uninitialized() const { return store->descriptor() == nullptr; }
   // See Shard::DoIndexWork. Keeps `restart_reservation` up to date.
   bool DoIndexWork(size_t count_max) const;
   // Returns the first corruption detected, or OK. The OK case is cheap.
@@ -148,13 +148,13 @@ struct ShardState {
   // `relocations_begun` after the search exceeds `relocations_ended` before it.
   std::atomic<uint64_t> relocations_begun{0};
   std::atomic<uint64_t> relocations_ended{0};
-  // True if an entry applied since Open carried the description.
-  std::atomic<bool> is_description_in_log{false};
+  // True if an entry applied since Open carried the descriptor.
+  std::atomic<bool> is_descriptor_in_log{false};
   // Progress of Shard::Scrub.
   std::unique_ptr<storage::FileScrub> scrub;
   mutable Mutex hash_mutex;
   StateHash published_hash ABSL_GUARDED_BY(hash_mutex);
-  Garbage published_garbage ABSL_GUARDED_BY(hash_mutex);
+  GarbageStats published_garbage ABSL_GUARDED_BY(hash_mutex);
   std::deque<StateHash> marks ABSL_GUARDED_BY(hash_mutex);  // See HashAt.
 
   // Returns the payload indexes, or null if no filter has needed them yet. They are replaced and
@@ -165,7 +165,7 @@ struct ShardState {
   }
   mutable Mutex payload_indexes_mutex;
   std::shared_ptr<PayloadIndexes> payload_indexes ABSL_GUARDED_BY(payload_indexes_mutex);
-  // True while missing payload index columns are being built.
+  // True while missing columns (the in-memory indexes of single payload fields) are being built.
   bool is_building_columns ABSL_GUARDED_BY(payload_indexes_mutex) = false;
   CondVar columns_built;
   // The last filter that PayloadIndexer::SyncPayloadIndexes completed for the current

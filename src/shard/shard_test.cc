@@ -506,7 +506,7 @@ TEST_F(ShardTest, EmptyEntriesAdvanceAppliedIndex) {
   EXPECT_EQ(shard_->AppliedIndex(), LogIndex(5));
 }
 
-TEST_F(ShardTest, NotAfterSkipsPointsWrittenLater) {
+TEST_F(ShardTest, MaxModIndexSkipsPointsWrittenLater) {
   Random random(1);
   for (uint64_t id = 1; id <= 3; ++id) {
     ASSERT_TRUE(Upsert({MakePoint(PointId(id), &random)}).ok());
@@ -515,7 +515,7 @@ TEST_F(ShardTest, NotAfterSkipsPointsWrittenLater) {
   ASSERT_TRUE(Upsert({MakePoint(PointId(2), &random)}).ok());
   const std::vector<PointId> ids{PointId(1), PointId(2), PointId(9)};
   const auto write = [&](const WriteOp& op) {
-    log_.push_back({{}, EncodeCommand(op, {.not_after = read_at})});
+    log_.push_back({{}, EncodeCommand(op, {.max_mod_index = read_at})});
     const auto applied = ApplyLog(last().value(), last().value());
     EXPECT_TRUE(applied.ok() && applied->front().ok());
     return *DecodeWriteResult(*applied->front());
@@ -533,7 +533,7 @@ TEST_F(ShardTest, VerifyReturnsHashAtMark) {
   Random random(1);
   ASSERT_TRUE(Upsert({MakePoint(PointId(1), &random), MakePoint(PointId(2), &random)}).ok());
   const StateHash before = shard_->CurrentStateHash();
-  log_.push_back({{}, EncodeDescriptionCommand(shard_->description())});
+  log_.push_back({{}, EncodeDescriptorCommand(shard_->descriptor())});
   const LogIndex mark = last();
   ASSERT_TRUE(ApplyLog(mark.value(), mark.value()).ok());
   ASSERT_TRUE(Write(DeletePoints{{PointId(1)}}).ok());
@@ -567,7 +567,7 @@ TEST_F(ShardTest, VerifyDetectsModifiedRecord) {
     ASSERT_TRUE((*store)->database().Flush().ok());
   }
   Start();
-  log_.push_back({{}, EncodeDescriptionCommand(shard_->description())});
+  log_.push_back({{}, EncodeDescriptorCommand(shard_->descriptor())});
   ASSERT_TRUE(ApplyLog(last().value(), last().value()).ok());
   const auto corrupted = shard_->Verify(last(), [] { return OkStatus(); });
   EXPECT_EQ(ReasonOf(corrupted.status()), Reason::kCorruption) << corrupted.status();

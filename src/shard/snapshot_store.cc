@@ -22,7 +22,7 @@ constexpr LogIndex kImportedIndexMax{uint64_t{1} << 56};
 // Imported payloads are checked against the highest limits that a server can be configured with.
 constexpr JsonLimits kImportedPayloadLimits{std::numeric_limits<size_t>::max(), kPayloadDepthMax};
 
-bool MatchesCollection(const Description& stored, const Description& expected) {
+bool MatchesCollection(const ShardDescriptor& stored, const ShardDescriptor& expected) {
   return HasExactVectors(stored, expected.vectors) && stored.range == expected.range &&
          stored.version == expected.version;
 }
@@ -56,15 +56,15 @@ SnapshotStore::SnapshotStore(std::unique_ptr<Store> store) : store_(std::move(st
 SnapshotStore::~SnapshotStore() = default;
 
 StatusOr<std::unique_ptr<SnapshotStore>> SnapshotStore::Open(
-    const std::string& dir, const Description& expected,
+    const std::string& dir, const ShardDescriptor& expected,
     std::shared_ptr<storage::SharedResources> resources) {
   Store::Options options;
   options.dir = dir + "/store";
-  options.description = std::make_shared<const Description>(expected);
+  options.descriptor = std::make_shared<const ShardDescriptor>(expected);
   options.write_buffer_bytes = 1 << 20;
   VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<Store> store,
                            Store::Open(options, std::move(resources)));
-  if (store->description() == nullptr || !MatchesCollection(*store->description(), expected)) {
+  if (store->descriptor() == nullptr || !MatchesCollection(*store->descriptor(), expected)) {
     return Corruption("the shard's vectors or hash range differ from those of its collection");
   }
   return std::unique_ptr<SnapshotStore>(new SnapshotStore(std::move(store)));
@@ -75,8 +75,8 @@ Status SnapshotStore::PrepareForImport() {
   if (state.applied() == LogIndex() || state.applied() > kImportedIndexMax) {
     return Corruption(fmt::format("the shard's log index {} is invalid", state.applied().value()));
   }
-  for (const VectorSlot& slot : store_->description()->slots) {
-    // A description is stored just before the entry that changes it.
+  for (const VectorSlot& slot : store_->descriptor()->slots) {
+    // A descriptor is stored just before the entry that changes it.
     if (slot.since > state.applied().value() + 1) return Corruption("a vector slot is invalid");
   }
   VECTRON_RETURN_IF_ERROR(
@@ -102,7 +102,7 @@ Status SnapshotStore::ForEachPoint(const std::function<Status(Point)>& visit) co
                              store_->ReadVectors(key, record.header, {}, nullptr));
     // Drop orphaned vectors: the target collection would reject vectors that are not in its config.
     std::erase_if(vectors, [&](const NamedVector& vector) {
-      return IsOrphaned(*FindVectorByName(store_->description()->vectors, vector.name));
+      return IsOrphaned(*FindVectorByName(store_->descriptor()->vectors, vector.name));
     });
     return visit({std::move(id), std::move(vectors), std::string(record.payload)});
   });
@@ -129,7 +129,7 @@ Status SnapshotStore::ForEachRecord(
   uint64_t count = 0;
   for (it->SeekToFirst(); it->Valid(); it->Next(), ++count) {
     VECTRON_ASSIGN_OR_RETURN(PointId id, PointId::FromKey(it->key()));
-    if (!store_->description()->range.Contains(id.RingHash())) {
+    if (!store_->descriptor()->range.Contains(id.RingHash())) {
       return Corruption("a point is outside the shard's hash range");
     }
     VECTRON_ASSIGN_OR_RETURN(const RecordView record, DecodeRecord(it->value()));

@@ -7,7 +7,7 @@
 
 #include "base/error.h"
 #include "model/point.h"
-#include "shard/description.h"
+#include "shard/shard_descriptor.h"
 #include "storage/shared_resources.h"
 
 namespace vectron::shard {
@@ -22,9 +22,9 @@ class SnapshotStore {
   // Whether Open needs the snapshot's file at this relative path.
   static bool NeedsFile(std::string_view path) { return path.starts_with("store/"); }
 
-  // Opens the snapshot in `dir` and checks that its description matches `expected`. Modifies `dir`.
+  // Opens the snapshot in `dir` and checks that its descriptor matches `expected`. Modifies `dir`.
   static StatusOr<std::unique_ptr<SnapshotStore>> Open(
-      const std::string& dir, const Description& expected,
+      const std::string& dir, const ShardDescriptor& expected,
       std::shared_ptr<storage::SharedResources> resources);
   ~SnapshotStore();
 

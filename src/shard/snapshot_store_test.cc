@@ -27,7 +27,7 @@ class SnapshotStoreTest : public ShardFixture {
 
   Status PrepareForImport() {
     VECTRON_ASSIGN_OR_RETURN(const auto store,
-                             SnapshotStore::Open(snapshot_, options_.description, resources_));
+                             SnapshotStore::Open(snapshot_, options_.descriptor, resources_));
     return store->PrepareForImport();
   }
 

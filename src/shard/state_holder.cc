@@ -37,14 +37,14 @@ std::shared_ptr<ShardState> StateHolder::Swap(std::shared_ptr<ShardState> next) 
   return old;
 }
 
-Status StateHolder::ChangeDescription(DescriptionPtr description, const ShardOptions& options,
-                                      const ShardEnvironment& environment) {
+Status StateHolder::ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardOptions& options,
+                                     const ShardEnvironment& environment) {
   const std::shared_ptr<ShardState> old = Shared();
   storage::Database& database = old->store->database();
   VECTRON_RETURN_IF_ERROR(database.CreateMissingFamilies());
   storage::WriteBatch batch(database);
   const auto next = std::make_shared<ShardState>(
-      old->path, old->store->WithDescription(std::move(description), &batch), options,
+      old->path, old->store->WithDescriptor(std::move(descriptor), &batch), options,
       environment.memory, environment.clock->Now());
   const Schema& schema = next->store->schema();
   VECTRON_ASSIGN_OR_RETURN(next->index,
@@ -67,7 +67,7 @@ Status StateHolder::ChangeDescription(DescriptionPtr description, const ShardOpt
   next->serveable_from = old->serveable_from;
   next->index_applied = old->index_applied.load();
   next->checkpoint_applied = old->checkpoint_applied.load();
-  next->is_description_in_log = old->is_description_in_log.load();
+  next->is_descriptor_in_log = old->is_descriptor_in_log.load();
   next->checkpoint_policy.Request();
   // Until the next checkpoint, a restart may need the memory of the previous indexes.
   next->restart_reservation.SetIndexBytes(old->index->MemoryBytes());

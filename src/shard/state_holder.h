@@ -35,11 +35,11 @@ class StateHolder {
   std::shared_ptr<ShardState> Swap(std::shared_ptr<ShardState> next)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
 
-  // Installs a state with the same data and a new description, and stores that description. The
+  // Installs a state with the same data and a new descriptor, and stores that descriptor. The
   // indexes of unchanged vectors carry over. Operations that still hold the previous state fail
   // with UNAVAILABLE. Changes nothing on failure. The index must be at the store's applied index.
-  Status ChangeDescription(DescriptionPtr description, const ShardOptions& options,
-                           const ShardEnvironment& environment)
+  Status ChangeDescriptor(ShardDescriptorPtr descriptor, const ShardOptions& options,
+                          const ShardEnvironment& environment)
       ABSL_EXCLUSIVE_LOCKS_REQUIRED(apply_mutex_);
 
   // Held by Apply, and briefly by checkpoints, snapshots, compactions and filtered reads to get a

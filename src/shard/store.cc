@@ -17,10 +17,10 @@ namespace {
 
 // Increment when the meaning of stored data changes, so that older versions reject the store.
 constexpr uint64_t kStoreFormat = 3;
-constexpr uint64_t kFirstStoreFormat = 1;  // stored only part of the description
+constexpr uint64_t kFirstStoreFormat = 1;  // stored only part of the descriptor
 
 constexpr std::string_view kFormatKey = "format";
-constexpr std::string_view kDescriptionKey = "schema";
+constexpr std::string_view kDescriptorKey = "schema";
 constexpr std::string_view kStateKey = "state";
 constexpr std::string_view kGarbageKey = "garbage";
 constexpr std::string_view kSessionPrefix = "session/";
@@ -104,7 +104,7 @@ Status Store::ReadOrWriteMeta(const Options& options) {
   if (!format.has_value() && !options.create_if_missing) {
     return Corruption("the shard's format is missing");
   }
-  description_ = options.description;
+  descriptor_ = options.descriptor;
   bool is_current_format = false;
   if (format.has_value()) {
     VECTRON_ASSIGN_OR_RETURN(const auto number, DecodeNumbers<1>(*format, options.dir));
@@ -115,16 +115,16 @@ Status Store::ReadOrWriteMeta(const Options& options) {
                       number[0], kFirstStoreFormat, kStoreFormat));
     }
     if (!state.has_value()) return Corruption("the shard's state is missing");
-    VECTRON_ASSIGN_OR_RETURN(description_, ReadDescription(number[0], options));
+    VECTRON_ASSIGN_OR_RETURN(descriptor_, ReadDescriptor(number[0], options));
     is_current_format = number[0] == kStoreFormat;
   }
-  if (description_ != nullptr) schema_ = Schema(description_->vectors, description_->slots);
+  if (descriptor_ != nullptr) schema_ = Schema(descriptor_->vectors, descriptor_->slots);
   if (is_current_format) return OkStatus();
 
   storage::WriteBatch batch(*database_);
   batch.Put(kMeta, kFormatKey, EncodeNumbers({{kStoreFormat}}));
-  if (description_ != nullptr) {
-    batch.Put(kMeta, kDescriptionKey, EncodeDescription(*description_));
+  if (descriptor_ != nullptr) {
+    batch.Put(kMeta, kDescriptorKey, EncodeDescriptor(*descriptor_));
   }
   if (!state.has_value()) {
     StoreState initial;
@@ -132,31 +132,31 @@ Status Store::ReadOrWriteMeta(const Options& options) {
     PutState(initial, &batch);
   }
   VECTRON_RETURN_IF_ERROR(database_->Write(batch));
-  // Persist the description now, because later keys depend on its vector numbers.
+  // Persist the descriptor now, because later keys depend on its vector numbers.
   return database_->Flush();
 }
 
-StatusOr<DescriptionPtr> Store::ReadDescription(uint64_t format, const Options& options) const {
-  VECTRON_ASSIGN_OR_RETURN(const auto stored, database_->Get(kMeta, kDescriptionKey));
+StatusOr<ShardDescriptorPtr> Store::ReadDescriptor(uint64_t format, const Options& options) const {
+  VECTRON_ASSIGN_OR_RETURN(const auto stored, database_->Get(kMeta, kDescriptorKey));
   if (format == kFirstStoreFormat) {
     if (!stored.has_value()) return Corruption("the shard's vector schema is missing");
-    VECTRON_CHECK(options.description != nullptr);
-    VECTRON_ASSIGN_OR_RETURN(Description description,
-                             DecodeLegacyDescription(*stored, *options.description));
-    return std::make_shared<const Description>(std::move(description));
+    VECTRON_CHECK(options.descriptor != nullptr);
+    VECTRON_ASSIGN_OR_RETURN(ShardDescriptor descriptor,
+                             DecodeLegacyDescriptor(*stored, *options.descriptor));
+    return std::make_shared<const ShardDescriptor>(std::move(descriptor));
   }
-  if (!stored.has_value()) return DescriptionPtr();
-  VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(*stored));
-  return std::make_shared<const Description>(std::move(description));
+  if (!stored.has_value()) return ShardDescriptorPtr();
+  VECTRON_ASSIGN_OR_RETURN(ShardDescriptor descriptor, DecodeDescriptor(*stored));
+  return std::make_shared<const ShardDescriptor>(std::move(descriptor));
 }
 
-std::shared_ptr<Store> Store::WithDescription(DescriptionPtr description,
-                                              storage::WriteBatch* batch) const {
+std::shared_ptr<Store> Store::WithDescriptor(ShardDescriptorPtr descriptor,
+                                             storage::WriteBatch* batch) const {
   std::shared_ptr<Store> next(new Store());
   next->database_ = database_;
-  next->schema_ = Schema(description->vectors, description->slots);
-  batch->Put(kMeta, kDescriptionKey, EncodeDescription(*description));
-  next->description_ = std::move(description);
+  next->schema_ = Schema(descriptor->vectors, descriptor->slots);
+  batch->Put(kMeta, kDescriptorKey, EncodeDescriptor(*descriptor));
+  next->descriptor_ = std::move(descriptor);
   for (size_t number = 0; number < schema_.size(); ++number) {
     if (schema_.IsKeptIn(next->schema_, number)) continue;
     batch->DeleteRange(kVectors, VectorKey(number, ""), VectorKey(number + 1, ""));

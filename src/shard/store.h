@@ -15,10 +15,10 @@
 #include "consensus/session_table.h"
 #include "model/data_ops.h"
 #include "model/fence.h"
-#include "shard/description.h"
-#include "shard/garbage.h"
+#include "shard/garbage_stats.h"
 #include "shard/record.h"
 #include "shard/schema.h"
+#include "shard/shard_descriptor.h"
 #include "shard/state_hash.h"
 #include "storage/database.h"
 
@@ -29,7 +29,7 @@ struct StoreState {
   StateHash hash;  // Includes the applied index and the point count.
   // Number of points without any vector. They appear in no index.
   uint64_t vectorless_count = 0;
-  Garbage garbage;
+  GarbageStats garbage;
   Fence fence;
 
   LogIndex applied() const { return hash.index; }
@@ -50,9 +50,9 @@ class Store {
 
   struct Options {
     std::string dir;
-    // Used for a new store (where it may be null) and to complete a legacy description. Otherwise
-    // the stored description is used.
-    DescriptionPtr description;
+    // Used for a new store (where it may be null) and to complete a legacy descriptor. Otherwise
+    // the stored descriptor is used.
+    ShardDescriptorPtr descriptor;
     size_t write_buffer_bytes = 0;  // For the vectors column family.
     bool create_if_missing = false;
     LogIndex applied;  // Initial applied index of a new store.
@@ -63,16 +63,16 @@ class Store {
   static StatusOr<std::unique_ptr<Store>> Open(const Options& options,
                                                std::shared_ptr<storage::SharedResources> resources);
 
-  // Null if the replica has not received its description yet.
-  const DescriptionPtr& description() const { return description_; }
+  // Null if the replica has not received its descriptor yet.
+  const ShardDescriptorPtr& descriptor() const { return descriptor_; }
   const Schema& schema() const { return schema_; }
   storage::Database& database() { return *database_; }
   const storage::Database& database() const { return *database_; }
 
-  // Returns a store on the same database with a new description, and adds to `batch` the writes
-  // that store the description and delete the values of removed vectors.
-  std::shared_ptr<Store> WithDescription(DescriptionPtr description,
-                                         storage::WriteBatch* batch) const;
+  // Returns a store on the same database with a new descriptor, and adds to `batch` the writes
+  // that store the descriptor and delete the values of removed vectors.
+  std::shared_ptr<Store> WithDescriptor(ShardDescriptorPtr descriptor,
+                                        storage::WriteBatch* batch) const;
 
   // Reads the current metadata.
   StatusOr<StoreState> ReadState() const;
@@ -109,11 +109,11 @@ class Store {
  private:
   Store() = default;
   Status ReadOrWriteMeta(const Options& options);
-  StatusOr<DescriptionPtr> ReadDescription(uint64_t format, const Options& options) const;
+  StatusOr<ShardDescriptorPtr> ReadDescriptor(uint64_t format, const Options& options) const;
 
   std::shared_ptr<storage::Database> database_;
   // Constant after Open.
-  DescriptionPtr description_;
+  ShardDescriptorPtr descriptor_;
   Schema schema_;
 
   // Cache for DurableApplied.

@@ -21,8 +21,8 @@ namespace {
 class VectorChangeTest : public ShardFixture {
  protected:
   VectorChangeTest() {
-    options_.description.vectors = {{.name = "a", .dimension = 2}, {.name = "b", .dimension = 2}};
-    desired_ = options_.description.vectors;
+    options_.descriptor.vectors = {{.name = "a", .dimension = 2}, {.name = "b", .dimension = 2}};
+    desired_ = options_.descriptor.vectors;
   }
 
   consensus::ApplyResult Append(std::string command) {
@@ -33,7 +33,7 @@ class VectorChangeTest : public ShardFixture {
   }
   void CommitFence(uint64_t map_version) {
     EXPECT_TRUE(
-        Append(EncodeFenceCommand({map_version, map_version}, *shard_->description(), &desired_))
+        Append(EncodeFenceCommand({map_version, map_version}, *shard_->descriptor(), &desired_))
             .ok());
   }
   static PointId IdOf(int number) { return PointId("p" + std::to_string(number)); }
@@ -139,24 +139,24 @@ TEST_F(VectorChangeTest, CompactsAndExportsAfterARemoval) {
 
   const std::string dir = dir_.Join("snapshot");
   ASSERT_TRUE(shard_->SaveSnapshot(dir).ok());
-  EXPECT_FALSE(SnapshotStore::Open(dir, options_.description, resources_).ok());
+  EXPECT_FALSE(SnapshotStore::Open(dir, options_.descriptor, resources_).ok());
   const auto store = SnapshotStore::Open(dir, {.vectors = desired_}, resources_);
   ASSERT_TRUE(store.ok()) << store.status();
   EXPECT_TRUE((*store)->PrepareForImport().ok());  // rejects values of a removed vector
 }
 
 TEST_F(VectorChangeTest, ReplicaCreatedFromANewerMapFollowsTheLog) {
-  const auto original = std::make_shared<const Description>(options_.description);
-  options_.description.vectors.pop_back();
+  const auto original = std::make_shared<const ShardDescriptor>(options_.descriptor);
+  options_.descriptor.vectors.pop_back();
   Start();
-  ASSERT_TRUE(Append(EncodeDescriptionCommand(original)).ok());
+  ASSERT_TRUE(Append(EncodeDescriptorCommand(original)).ok());
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
   EXPECT_EQ(HitCount("b"), 3);
 }
 
 TEST_F(VectorChangeTest, ReplicaCreatedWithAnAddedVectorKeepsItsValues) {
   desired_[1].added_version = 7;
-  options_.description.vectors = desired_;
+  options_.descriptor.vectors = desired_;
   Start();
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
   CommitFence(7);
@@ -166,10 +166,10 @@ TEST_F(VectorChangeTest, ReplicaCreatedWithAnAddedVectorKeepsItsValues) {
 TEST_F(VectorChangeTest, FencesWithoutAChangeKeepTheState) {
   Start();
   ASSERT_TRUE(Put(0, 3, {"a", "b"}));
-  const DescriptionPtr before = shard_->description();
+  const ShardDescriptorPtr before = shard_->descriptor();
   CommitFence(1);
   CommitFence(kRecoveryVersionGap + 1);
-  EXPECT_TRUE(shard_->description() == before);
+  EXPECT_TRUE(shard_->descriptor() == before);
 }
 
 TEST_F(VectorChangeTest, KeepsAddedVectorMissingFromRecoveredCatalog) {
@@ -178,7 +178,7 @@ TEST_F(VectorChangeTest, KeepsAddedVectorMissingFromRecoveredCatalog) {
   CommitFence(5);
   ASSERT_TRUE(Put(0, 10, {"a", "c"}));
   desired_.pop_back();
-  EXPECT_FALSE(HasExactVectors(*shard_->description(), desired_));
+  EXPECT_FALSE(HasExactVectors(*shard_->descriptor(), desired_));
   CommitFence(kRecoveryVersionGap + 4);
   CommitFence(kRecoveryVersionGap + 5);
   LosePower();
@@ -205,8 +205,8 @@ TEST_F(VectorChangeTest, KeepsAddedVectorMissingFromRecoveredCatalog) {
 }
 
 TEST_F(VectorChangeTest, KeepsReplacedVectorMissingFromRecoveredCatalog) {
-  options_.description.vectors[1].dimension = 3;
-  const std::vector<VectorConfig> recovered = options_.description.vectors;
+  options_.descriptor.vectors[1].dimension = 3;
+  const std::vector<VectorConfig> recovered = options_.descriptor.vectors;
   Start();
   desired_[1].added_version = 5;
   CommitFence(5);
@@ -215,7 +215,7 @@ TEST_F(VectorChangeTest, KeepsReplacedVectorMissingFromRecoveredCatalog) {
   CommitFence(kRecoveryVersionGap + 4);
   CommitFence(kRecoveryVersionGap + 5);
   EXPECT_EQ(HitCount("b"), 10);
-  EXPECT_FALSE(HasExactVectors(*shard_->description(), desired_));
+  EXPECT_FALSE(HasExactVectors(*shard_->descriptor(), desired_));
 }
 
 TEST_F(VectorChangeTest, ReadsSucceedWhileAVectorIsRemoved) {
@@ -252,7 +252,7 @@ TEST_F(VectorChangeTest, RebuildKeepsConcurrentWrites) {
     ASSERT_TRUE(Put(i, i + 1, {"a"}));
     shard_->DoIndexWork(16);
   }
-  EXPECT_EQ(shard_->description()->vectors, desired_);
+  EXPECT_EQ(shard_->descriptor()->vectors, desired_);
   EXPECT_EQ(HitCount("a"), 500);
   LosePower();
   Start();

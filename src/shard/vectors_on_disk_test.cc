@@ -28,7 +28,7 @@ class VectorsOnDiskTest : public ShardFixture {
     config().hnsw.ef_construction = 24;
   }
 
-  VectorConfig& config() { return options_.description.vectors[0]; }
+  VectorConfig& config() { return options_.descriptor.vectors[0]; }
   static PointId IdOf(uint64_t number) {
     return number % 2 == 0 ? PointId(number) : PointId("id-" + std::to_string(number));
   }
@@ -180,7 +180,7 @@ TEST_F(VectorsOnDiskTest, SnapshotContainsGraphAndOneCopyOfVectors) {
 
 TEST_F(VectorsOnDiskTest, MoveToMemoryAndBackOnline) {
   StartFilled();
-  std::vector<VectorConfig> desired = options_.description.vectors;
+  std::vector<VectorConfig> desired = options_.descriptor.vectors;
   for (const bool on_disk : {false, true}) {
     desired[0].on_disk = on_disk;
     for (uint64_t step = 0; shard_->CountVectorsToRebuild(desired) > 0; ++step) {

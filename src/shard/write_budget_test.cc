@@ -132,7 +132,7 @@ class ChangeSizeLimitTest : public WriteBudgetTest {
     EXPECT_TRUE(Upsert(TwoPoints(R"({"k":"12345678"})", 1)).ok());
     vectron::internal::ShardCommand command;
     EXPECT_TRUE(command.ParseFromString(EncodeCommand(
-        op, {.change_bytes_max = 10, .not_after = skips_missing ? last().value() : 0})));
+        op, {.change_bytes_max = 10, .max_mod_index = skips_missing ? last().value() : 0})));
     if (format != 0) command.set_format(format);
     log_.push_back({{}, command.SerializeAsString()});
     return ReasonOf(ApplyLog(last().value(), last().value()).value().back().status());

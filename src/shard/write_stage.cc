@@ -70,7 +70,7 @@ WriteStage::WriteStage(const Store& store, const PointIndex& index, const StoreS
 Status WriteStage::Apply(LogIndex index, Command command, consensus::ApplyResult* result) {
   payload_bytes_max_ = command.header.payload_bytes_max;
   change_bytes_max_ = command.header.change_bytes_max;
-  not_after_ = command.header.not_after;
+  max_mod_index_ = command.header.max_mod_index;
   counts_skipped_points_ = command.counts_skipped_points;
   null_member_ = command.null_member;
   filter_version_ = command.header.filter_version;
@@ -357,7 +357,7 @@ Status WriteStage::ChangeVectors(LogIndex index, std::span<const size_t> point_p
   VECTRON_ASSIGN_OR_RETURN(const ConditionResult evaluation,
                            EvaluateCondition(point_positions, condition));
   Status rejection = evaluation.rejection;
-  if (rejection.ok() && evaluation.missing.has_value() && not_after_ == 0) {
+  if (rejection.ok() && evaluation.missing.has_value() && max_mod_index_ == 0) {
     rejection = PointNotFound(*evaluation.missing);
   }
   if (!rejection.ok()) {

@@ -146,10 +146,10 @@ class WriteStage {
   Status CheckPayload(std::string_view payload, std::string_view current, size_t written_count,
                       uint64_t written_bytes) const;
 
-  // Returns true if the command has a `not_after` log index and the point is missing or was written
-  // after that index. The command skips such points.
+  // Returns true if the command has a `max_mod_index` log index and the point is missing or was
+  // written after that index. The command skips such points.
   bool IsExcluded(const StagedRecord& record) const {
-    return not_after_ != 0 && (!record.exists || record.header.version > not_after_);
+    return max_mod_index_ != 0 && (!record.exists || record.header.version > max_mod_index_);
   }
 
   // Adds the ids to points_ if necessary. Returns their positions in order, without duplicates.
@@ -181,7 +181,7 @@ class WriteStage {
   // Parameters of the command being applied.
   uint64_t payload_bytes_max_ = 0;
   uint64_t change_bytes_max_ = 0;
-  uint64_t not_after_ = 0;
+  uint64_t max_mod_index_ = 0;
   bool counts_skipped_points_ = false;
   NullMember null_member_ = NullMember::kRemoves;
   std::string json_condition_;

@@ -24,7 +24,7 @@ bool IsMissing(const rocksdb::Status& status) {
 
 }  // namespace
 
-void FileScrub::FreeBuffer::operator()(char* buffer) const { std::free(buffer); }
+void FileScrub::BufferDeleter::operator()(char* buffer) const { std::free(buffer); }
 
 StatusOr<std::unique_ptr<FileScrub>> FileScrub::Begin(const Database& database) {
   VECTRON_ASSIGN_OR_RETURN(std::vector<StoredFile> files, database.ListFiles());

@@ -58,10 +58,10 @@ class FileScrub {
   std::unique_ptr<rocksdb::FileChecksumGenerator> checksum_;
   uint64_t offset_ = 0;
   // The buffer is aligned for direct I/O.
-  struct FreeBuffer {
+  struct BufferDeleter {
     void operator()(char* buffer) const;
   };
-  std::unique_ptr<char, FreeBuffer> buffer_;
+  std::unique_ptr<char, BufferDeleter> buffer_;
 };
 
 // Runs a complete scrub without throttling. Returns the first error, as reported by

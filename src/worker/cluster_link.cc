@@ -163,10 +163,10 @@ void ClusterLink::ScheduleReplicaCheck() {
 
 void ClusterLink::CommitFence(const HostedShard& hosted) {
   if (hosted.shard->fence().version() >= hosted.info.fence.version()) return;
-  const shard::DescriptionPtr description = hosted.shard->description();
-  if (description == nullptr || !fences_in_flight_.insert(hosted.info.id).second) return;
+  const shard::ShardDescriptorPtr descriptor = hosted.shard->descriptor();
+  if (descriptor == nullptr || !fences_in_flight_.insert(hosted.info.id).second) return;
   // Adding or removing a named vector raises the fence. The collection's vector configs are sent
-  // even if they match the description, because the log may hold a change that this replica has not
+  // even if they match the descriptor, because the log may hold a change that this replica has not
   // applied yet.
   const bool has_vector_changes =
       IsEnabled(feature::kVectorChanges, environment_.lifecycle->cluster_version());
@@ -175,7 +175,7 @@ void ClusterLink::CommitFence(const HostedShard& hosted) {
   environment_.host->Propose(
       hosted.group(),
       {{},
-       shard::EncodeFenceCommand(hosted.info.fence, *description, vectors),
+       shard::EncodeFenceCommand(hosted.info.fence, *descriptor, vectors),
        DiskSpaceUse::kEssential},
       environment_.clock->Now() + kCallTimeout,
       OnTimerThread([shard = hosted.info.id](ClusterLink& self, const auto& applied) {

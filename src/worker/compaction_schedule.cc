@@ -26,7 +26,7 @@ double GarbageFraction(const CompactionSchedule::ReplicaStats& replica) {
   const auto fraction = [](uint64_t part, uint64_t total) {
     return static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(total, 1));
   };
-  const shard::Garbage& garbage = replica.garbage;
+  const shard::GarbageStats& garbage = replica.garbage;
   return std::max(fraction(garbage.vector_count, garbage.vector_count + replica.vector_count),
                   fraction(garbage.record_bytes, replica.store_bytes));
 }

@@ -3,7 +3,7 @@
 #include <cstdint>
 
 #include "base/clock.h"
-#include "shard/garbage.h"
+#include "shard/garbage_stats.h"
 
 namespace vectron::worker {
 
@@ -13,7 +13,7 @@ namespace vectron::worker {
 class CompactionSchedule {
  public:
   struct ReplicaStats {
-    shard::Garbage garbage;
+    shard::GarbageStats garbage;
     uint64_t vector_count = 0;  // Live vectors only.
     uint64_t store_bytes = 0;   // Files and memtables, including garbage.
     bool is_memory_full = false;
@@ -24,7 +24,7 @@ class CompactionSchedule {
   bool IsDue(const ReplicaStats& replica, TimePoint now, Duration delay_max);
 
  private:
-  shard::Garbage garbage_;
+  shard::GarbageStats garbage_;
   TimePoint first_seen_;
   TimePoint last_grown_;
 };

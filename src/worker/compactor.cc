@@ -109,7 +109,7 @@ void Compactor::Tick() {
   bool has_work = now - log_clean_at_ >= kDiscardedEntriesPurgeDelay;
   std::map<ShardId, Replica> previous = std::exchange(replicas_, {});
   for (const HostedShardPtr& hosted : environment_.table->All()) {
-    const shard::Garbage garbage = hosted->shard->garbage();
+    const shard::GarbageStats garbage = hosted->shard->garbage();
     if (garbage.empty() || !hosted->shard->Serveable()) continue;
     Replica& replica = replicas_[hosted->info.id] = previous[hosted->info.id];
     const ShardStats stats = hosted->shard->Stats();

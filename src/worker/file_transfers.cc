@@ -152,10 +152,10 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
     VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
     // This node's map may be older or newer than the backup's, so compare with the vector configs
     // in the request.
-    VECTRON_ASSIGN_OR_RETURN(const shard::Description expected,
-                             shard::DecodeDescription(request.data));
-    const shard::DescriptionPtr description = hosted->shard->description();
-    if (description == nullptr || !shard::HasExactVectors(*description, expected.vectors)) {
+    VECTRON_ASSIGN_OR_RETURN(const shard::ShardDescriptor expected,
+                             shard::DecodeDescriptor(request.data));
+    const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
+    if (descriptor == nullptr || !shard::HasExactVectors(*descriptor, expected.vectors)) {
       return MakeError(Reason::kUnavailable,
                        "the shard's vectors differ from those of its collection");
     }
@@ -166,7 +166,7 @@ Status FileTransfers::Export(const cluster::TransferRequest& request,
     if (saved.index < request.read.min_index) {
       return MakeError(Reason::kUnavailable, "the replica was reopened during the export");
     }
-    if (!shard::HasSameVectors(*description, *hosted->shard->description())) {
+    if (!shard::HasSameVectors(*descriptor, *hosted->shard->descriptor())) {
       return MakeError(Reason::kUnavailable, "the shard's vectors changed during the export");
     }
     response->point_count = saved.point_count;
@@ -227,9 +227,9 @@ Status FileTransfers::Import(const cluster::TransferRequest& request,
     VECTRON_RETURN_IF_ERROR(file.Sync());
   }
   VECTRON_ASSIGN_OR_RETURN(const HostedShardPtr hosted, FindShard(request.route.shard));
-  VECTRON_ASSIGN_OR_RETURN(std::unique_ptr<shard::SnapshotStore> store,
-                           shard::SnapshotStore::Open(dir, hosted->shard->options().description,
-                                                      environment_.resources));
+  VECTRON_ASSIGN_OR_RETURN(
+      std::unique_ptr<shard::SnapshotStore> store,
+      shard::SnapshotStore::Open(dir, hosted->shard->options().descriptor, environment_.resources));
   VECTRON_RETURN_IF_ERROR(store->PrepareForImport());
   store.reset();
   VECTRON_RETURN_IF_ERROR(CheckActive(request));

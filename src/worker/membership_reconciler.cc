@@ -40,15 +40,15 @@ void MembershipReconciler::Reconcile(const HostedShardPtr& hosted,
     step_state.is_in_progress = true;
   }
   const Deadline deadline = now + options_.step_timeout;
-  // A joining replica must be able to read the shard's description from the log.
-  const shard::DescriptionPtr description = hosted->shard->description();
-  if (description != nullptr && !hosted->shard->IsDescriptionInLog()) {
+  // A joining replica must be able to read the shard's descriptor from the log.
+  const shard::ShardDescriptorPtr descriptor = hosted->shard->descriptor();
+  if (descriptor != nullptr && !hosted->shard->IsDescriptorInLog()) {
     consensus::Proposal proposal;
-    proposal.command = shard::EncodeDescriptionCommand(description);
+    proposal.command = shard::EncodeDescriptorCommand(descriptor);
     proposal.space_use = DiskSpaceUse::kEssential;
     return host_->Propose(hosted->group(), std::move(proposal), deadline,
                           [self = shared_from_this(), shard](const auto& applied) {
-                            self->OnStepDone(shard, "proposing the description", applied.status());
+                            self->OnStepDone(shard, "proposing the descriptor", applied.status());
                           });
   }
   host_->ChangeMembers(hosted->group(), {*std::move(next), status.members_index}, deadline,

@@ -44,7 +44,7 @@ Status OutOfRange(const PointId& id, const HostedShard& hosted) {
 
 // Checks that all ids are in the shard's hash range.
 Status CheckRange(const WriteOp& op, const HostedShard& hosted) {
-  const shard::DescriptionPtr shard = hosted.shard->description();
+  const shard::ShardDescriptorPtr shard = hosted.shard->descriptor();
   if (shard == nullptr || shard->range == HashRange{}) return OkStatus();
   const PointId* out_of_range = nullptr;
   ForEachId(op, [&](const PointId& id) {
@@ -56,7 +56,7 @@ Status CheckRange(const WriteOp& op, const HostedShard& hosted) {
 }
 
 Status CheckRange(const std::vector<PointId>& ids, const HostedShard& hosted) {
-  const shard::DescriptionPtr shard = hosted.shard->description();
+  const shard::ShardDescriptorPtr shard = hosted.shard->descriptor();
   if (shard == nullptr) return OkStatus();
   for (const PointId& id : ids) {
     if (!shard->range.Contains(id.RingHash())) return OutOfRange(id, hosted);
@@ -324,8 +324,8 @@ void RequestHandler::Propose(const std::shared_ptr<WriteCall>& call) {
       .change_bytes_max = limits_.request_bytes_max,
       .work_max = limits_.write_work_max,
       .range_version = call->request.route.version,
-      .not_after = call->request.not_after,
-      .description = shard.IsDescriptionInLog() ? nullptr : shard.description(),
+      .max_mod_index = call->request.max_mod_index,
+      .descriptor = shard.IsDescriptorInLog() ? nullptr : shard.descriptor(),
       .catalog = call->request.route.catalog,
       .filter_version = has_filter_v4 ? FilterVersion::kV4 : FilterVersion::kV3};
   consensus::Proposal proposal{call->request.session,
@@ -615,16 +615,16 @@ void RequestHandler::Mark(cluster::MarkRequest request, Callback<cluster::MarkRe
   if (!has_ticket) return finish(ShuttingDown());
   StatusOr<HostedShardPtr> hosted = FindShard(request.route);
   if (!hosted.ok()) return finish(hosted.status());
-  const shard::DescriptionPtr description = (*hosted)->shard->description();
+  const shard::ShardDescriptorPtr descriptor = (*hosted)->shard->descriptor();
   // An uninitialized replica cannot be the leader.
-  if (description == nullptr) {
+  if (descriptor == nullptr) {
     return finish(MakeError(Reason::kUnavailable,
-                            "this replica has not yet received the shard's description"));
+                            "this replica has not yet received the shard's descriptor"));
   }
   auto responder = std::make_shared<Responder<cluster::MarkResult>>(std::move(finish));
   environment_.host->Propose(
-      (*hosted)->group(),
-      {{}, shard::EncodeDescriptionCommand(description), DiskSpaceUse::kRemoval}, request.deadline,
+      (*hosted)->group(), {{}, shard::EncodeDescriptorCommand(descriptor), DiskSpaceUse::kRemoval},
+      request.deadline,
       [self = shared_from_this(), responder,
        shard = request.route.shard](StatusOr<consensus::Applied> applied) {
         if (!applied.ok()) return (*responder)(self->TranslateGroupError(applied.status(), shard));

@@ -271,8 +271,8 @@ StatusOr<HostedShardPtr> ShardLifecycle::OpenAndStart(const ReplicaKey& key,
   shard::ShardOptions options;
   options.shard = key.shard;
   options.dir = directories_.PathOf(key);
-  options.description = {desired.collection->vectors, desired.info.range,
-                         desired.info.epoch.version};
+  options.descriptor = {desired.collection->vectors, desired.info.range,
+                        desired.info.epoch.version};
   options.is_joining = !is_initial_member;
   options.unindexed_scan_max = options_.unindexed_scan_max;
   // The log is created last, and a tombstoned replica is never opened (see the class comment), so

@@ -103,8 +103,8 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
  protected:
   ShardSimulationTest() {
     EXPECT_TRUE(SetUpLogging("off").ok());
-    options_.description.version = 3;
-    description_ = std::make_shared<const Description>(options_.description);
+    options_.descriptor.version = 3;
+    descriptor_ = std::make_shared<const ShardDescriptor>(options_.descriptor);
   }
   ~ShardSimulationTest() override { EXPECT_TRUE(SetUpLogging("warn").ok()); }
 
@@ -137,12 +137,12 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
     StatusOr<Command> decoded = DecodeCommand(command);
     VECTRON_CHECK_OK(decoded.status());
     const CommandHeader& header = decoded->header;
-    if (header.range_version != 0 && header.range_version != options_.description.version) {
-      return MakeError(header.range_version < options_.description.version ? Reason::kStaleEpoch
-                                                                           : Reason::kUnavailable,
+    if (header.range_version != 0 && header.range_version != options_.descriptor.version) {
+      return MakeError(header.range_version < options_.descriptor.version ? Reason::kStaleEpoch
+                                                                          : Reason::kUnavailable,
                        "");
     }
-    if (header.not_after != 0) SkipNewerPoints(header.not_after, &*decoded->op);
+    if (header.max_mod_index != 0) SkipNewerPoints(header.max_mod_index, &*decoded->op);
     const StatusOr<uint64_t> changed_count = model_.Apply(index, *decoded->op);
     if (!changed_count.ok()) return changed_count.status();
     return EncodeWriteResult(*changed_count);
@@ -171,19 +171,20 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
     const WriteOp op = RandomWrite(random);
     CommandHeader header;
     if (random->Below(3) == 0) header.range_version = 2 + random->Below(3);
-    if (random->Below(2) == 0) header.description = description_;
+    if (random->Below(2) == 0) header.descriptor = descriptor_;
     const bool may_skip = !std::holds_alternative<UpsertPoints>(op) && seen.value() > 0;
     if (may_skip && random->Below(3) == 0) {
-      header.not_after = seen.value() - std::min(seen.value() - 1, random->Below(30));
+      header.max_mod_index = seen.value() - std::min(seen.value() - 1, random->Below(30));
     }
     return EncodeCommand(op, header);
   }
 
-  // Removes from `write` the points that do not exist or were written after log index `not_after`.
-  void SkipNewerPoints(uint64_t not_after, WriteOp* write) const {
+  // Removes from `write` the points that do not exist or were written after log index
+  // `max_mod_index`.
+  void SkipNewerPoints(uint64_t max_mod_index, WriteOp* write) const {
     const auto is_skipped = [&](const PointId& id) {
       const auto stored = model_.points().find(id);
-      return stored == model_.points().end() || stored->second.version > not_after;
+      return stored == model_.points().end() || stored->second.version > max_mod_index;
     };
     std::visit(
         [&](auto& op) {
@@ -196,7 +197,7 @@ class ShardSimulationTest : public ShardFixture, public vectron::testing::System
         *write);
   }
 
-  DescriptionPtr description_;
+  ShardDescriptorPtr descriptor_;
   const testing::ManualClock clock_;  // Never advances, so no time-based work runs.
   int replica_count_ = 0;
   std::set<std::string> commands_;

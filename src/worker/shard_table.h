@@ -19,7 +19,7 @@ namespace vectron::worker {
 // A replica that is serving on this node, as described by one version of the cluster map.
 // Immutable: a new epoch creates a new object for the same shard. Requests hold it while they run.
 struct HostedShard {
-  cluster::ShardInfo info;  // For the hash range, the shard's own description is authoritative.
+  cluster::ShardInfo info;  // For the hash range, the shard's own descriptor is authoritative.
   ReplicaId replica;
   std::shared_ptr<const CollectionConfig> collection;
   std::shared_ptr<shard::Shard> shard;
@@ -31,10 +31,10 @@ struct HostedShard {
   // the shard disagree on the set of vectors.
   bool IsChangingVectors() const {
     const uint64_t applied = shard->fence().version();
-    const auto description = shard->description();
-    return description != nullptr && applied != info.fence.version() &&
-           WithDesiredVectors(*description, collection->vectors, applied, info.fence.version(),
-                              UINT64_MAX) != *description;
+    const auto descriptor = shard->descriptor();
+    return descriptor != nullptr && applied != info.fence.version() &&
+           WithDesiredVectors(*descriptor, collection->vectors, applied, info.fence.version(),
+                              UINT64_MAX) != *descriptor;
   }
 };
 using HostedShardPtr = std::shared_ptr<const HostedShard>;

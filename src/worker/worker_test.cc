@@ -4,7 +4,7 @@
 #include <future>
 #include <limits>
 
-#include "shard/description.h"
+#include "shard/shard_descriptor.h"
 #include "worker/testing/worker_fixture.h"
 
 namespace vectron::worker {
@@ -84,13 +84,13 @@ TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
 TEST_F(WorkerTest, ExportFailsIfShardLacksExpectedVector) {
   StartWith({Collection("a", {16})});
   ASSERT_TRUE(Upsert(16, {MakePoint(1)}).ok());
-  shard::Description expected{.vectors = Collection("a", {16}).config.vectors};
+  shard::ShardDescriptor expected{.vectors = Collection("a", {16}).config.vectors};
   const auto export_shard = [&](uint64_t transfer) {
     cluster::TransferRequest request;
     request.route = RouteTo(16);
     request.transfer = transfer;
     request.step = cluster::TransferRequest::Step::kExport;
-    request.data = shard::EncodeDescription(expected);
+    request.data = shard::EncodeDescriptor(expected);
     return SyncCall<cluster::TransferResponse>(
                [&](auto done) { worker_->TransferFiles(std::move(request), std::move(done)); })
         .status();

@@ -352,7 +352,7 @@ void ToProto(const WriteRequest& value, peer::WriteRequest* out) {
   out->set_sequence(value.session.sequence);
   out->set_acked_below(value.session.acked_below);
   EncodeWriteOp(value.op, out->mutable_command());
-  out->set_not_after(value.not_after);
+  out->set_max_mod_index(value.max_mod_index);
 }
 
 Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
@@ -366,7 +366,7 @@ Status FromProto(const peer::WriteRequest& message, WriteRequest* out) {
     return InvalidArgument("the condition is JSON text instead of a filter message");
   }
   VECTRON_ASSIGN_OR_RETURN(out->op, DecodeWriteOp(command));
-  out->not_after = message.not_after();
+  out->max_mod_index = message.max_mod_index();
   return OkStatus();
 }
 

@@ -292,10 +292,10 @@ TEST_F(WorkerStubsTest, WrongNodeAtAddressReceivesNoRequest) {
   identity_->SetSelf({.store = StoreId(1)});
   directory_.Set(
       {.node = kNode, .store = StoreId(2), .addresses = {.internal = server_->address()}});
-  const Status status = Call(&WorkerApi::Write, WriteRequest{.not_after = 7}).status();
+  const Status status = Call(&WorkerApi::Write, WriteRequest{.max_mod_index = 7}).status();
   EXPECT_EQ(ReasonOf(status), Reason::kUnavailable);
   EXPECT_THAT(std::string(status.message()), HasSubstr("unexpected node"));
-  EXPECT_EQ(worker_.write.not_after, 0u);
+  EXPECT_EQ(worker_.write.max_mod_index, 0u);
 }
 
 TEST_F(WorkerStubsTest, RelayPreservesResponseAndUnknownOutcome) {

@@ -47,7 +47,7 @@ void ToProto(const MessageFrame& frame, peer::MessageFrame* out) {
   if (!frame.part.has_value()) return;
   out->mutable_part()->set_group(frame.part->group.value());
   out->mutable_part()->set_data(frame.part->bytes);
-  out->mutable_part()->set_missing_bytes(frame.part->missing_bytes);
+  out->mutable_part()->set_remaining_bytes(frame.part->remaining_bytes);
 }
 
 Status FromProto(const peer::MessageFrame& in, MessageFrame* out) {
@@ -56,15 +56,15 @@ Status FromProto(const peer::MessageFrame& in, MessageFrame* out) {
     out->messages.push_back(ReadGroupMessage(message));
   }
   if (in.has_part()) {
-    out->part =
-        MessageFrame::Part{GroupId(in.part().group()), in.part().data(), in.part().missing_bytes()};
+    out->part = MessageFrame::Part{GroupId(in.part().group()), in.part().data(),
+                                   in.part().remaining_bytes()};
   }
   return OkStatus();
 }
 
 void ToProto(const SnapshotOffer& offer, peer::SnapshotOffer* out) {
   ToProto(offer.hello, out->mutable_hello());
-  out->set_transfer(offer.transfer);
+  out->set_transfer_id(offer.transfer_id);
   out->set_name(offer.name);
   WriteGroupMessage(offer.message, out->mutable_message());
   for (const SnapshotFile& file : offer.files) {
@@ -75,7 +75,7 @@ void ToProto(const SnapshotOffer& offer, peer::SnapshotOffer* out) {
 }
 
 Status FromProto(const peer::SnapshotOffer& in, SnapshotOffer* out) {
-  out->transfer = in.transfer();
+  out->transfer_id = in.transfer_id();
   out->name = in.name();
   out->message = ReadGroupMessage(in.message());
   for (const peer::SnapshotOffer::File& file : in.files()) {
@@ -94,14 +94,14 @@ Status FromProto(const peer::SnapshotProgress& in, SnapshotProgress* out) {
 }
 
 void ToProto(const SnapshotChunk& chunk, peer::SnapshotChunk* out) {
-  out->set_begin(chunk.begin);
+  out->set_offset(chunk.offset);
   out->set_data(chunk.bytes);
   out->set_checksum(chunk.checksum);
   out->set_is_last(chunk.is_last);
 }
 
 Status FromProto(const peer::SnapshotChunk& in, SnapshotChunk* out) {
-  *out = {in.begin(), in.data(), in.checksum(), in.is_last()};
+  *out = {in.offset(), in.data(), in.checksum(), in.is_last()};
   return OkStatus();
 }
 

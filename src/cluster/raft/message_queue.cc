@@ -120,20 +120,20 @@ StatusOr<std::vector<GroupMessage>> FrameReader::Take(MessageFrame frame) {
 }
 
 Status FrameReader::TakePart(MessageFrame::Part part, std::vector<GroupMessage>* messages) {
-  const bool is_first = missing_bytes_ == 0;
-  const uint64_t bytes = part.bytes.size() + part.missing_bytes;
+  const bool is_first = remaining_bytes_ == 0;
+  const uint64_t bytes = part.bytes.size() + part.remaining_bytes;
   const bool is_in_sequence = is_first ? bytes <= message_bytes_max_ && part.group != GroupId()
-                                       : part.group == partial_.group && bytes == missing_bytes_;
-  if (!is_in_sequence || part.bytes.empty() || part.missing_bytes > message_bytes_max_) {
+                                       : part.group == partial_.group && bytes == remaining_bytes_;
+  if (!is_in_sequence || part.bytes.empty() || part.remaining_bytes > message_bytes_max_) {
     return InvalidArgument(
         fmt::format("message fragment of {} bytes for group {} ({} bytes remaining) is invalid or "
                     "out of sequence",
-                    part.bytes.size(), part.group.value(), part.missing_bytes));
+                    part.bytes.size(), part.group.value(), part.remaining_bytes));
   }
   if (is_first) partial_ = {part.group, {}};
   partial_.bytes += part.bytes;
-  missing_bytes_ = part.missing_bytes;
-  if (missing_bytes_ == 0) messages->push_back(std::exchange(partial_, {}));
+  remaining_bytes_ = part.remaining_bytes;
+  if (remaining_bytes_ == 0) messages->push_back(std::exchange(partial_, {}));
   return OkStatus();
 }
 

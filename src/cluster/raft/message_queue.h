@@ -72,7 +72,7 @@ class FrameReader {
 
   const size_t message_bytes_max_;
   consensus::GroupMessage partial_;
-  uint64_t missing_bytes_ = 0;  // Bytes still missing from `partial_`.
+  uint64_t remaining_bytes_ = 0;  // Bytes still missing from `partial_`.
 };
 
 }  // namespace vectron::cluster

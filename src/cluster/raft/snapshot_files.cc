@@ -118,7 +118,7 @@ void SnapshotReader::SeekTo(uint64_t position) {
 }
 
 StatusOr<SnapshotChunk> SnapshotReader::Next(size_t bytes_max) {
-  SnapshotChunk chunk{.begin = position_};
+  SnapshotChunk chunk{.offset = position_};
   if (file_index_ < files_.size()) {
     const SnapshotFile& file = files_[file_index_];
     const std::string path = dir_ + "/" + file.path;
@@ -181,17 +181,17 @@ Status SnapshotWriter::MakeFile(const SnapshotFile& file) {
 }
 
 Status SnapshotWriter::Write(const SnapshotChunk& chunk) {
-  const bool is_valid = chunk.begin == received_bytes_ &&
+  const bool is_valid = chunk.offset == received_bytes_ &&
                         chunk.bytes.size() <= file_bytes_remaining_ &&
-                        chunk.is_last == (chunk.bytes.size() == missing_bytes());
+                        chunk.is_last == (chunk.bytes.size() == remaining_bytes());
   if (!is_valid || (chunk.bytes.empty() && !chunk.is_last)) {
     return InvalidArgument(fmt::format(
         "unexpected snapshot chunk of {} bytes at offset {}; {} bytes were received so far",
-        chunk.bytes.size(), chunk.begin, received_bytes_));
+        chunk.bytes.size(), chunk.offset, received_bytes_));
   }
   if (chunk.checksum != ChecksumOf(chunk)) {
     return InvalidArgument(
-        fmt::format("snapshot chunk at offset {} is corrupt (checksum mismatch)", chunk.begin));
+        fmt::format("snapshot chunk at offset {} is corrupt (checksum mismatch)", chunk.offset));
   }
   for (std::string_view left = chunk.bytes; !left.empty();) {
     const ssize_t written = write(fd_.get(), left.data(), left.size());

@@ -64,7 +64,7 @@ class SnapshotWriter {
 
   const std::string& dir() const { return dir_; }
   uint64_t received_bytes() const { return received_bytes_; }
-  uint64_t missing_bytes() const { return total_bytes_ - received_bytes_; }
+  uint64_t remaining_bytes() const { return total_bytes_ - received_bytes_; }
 
  private:
   // Syncs and closes the current file, then creates the following files up to the next non-empty

@@ -40,9 +40,9 @@ TEST(SnapshotFilesTest, CopiesDirectoryTree) {
   ASSERT_TRUE(writer.Begin().ok());
   // Copy in several steps, as if the stream had broken in between.
   for (const int count : {1, 7, 0, 20}) ASSERT_TRUE(Copy(&reader, &writer, count).ok());
-  EXPECT_GT(writer.missing_bytes(), 0u);
+  EXPECT_GT(writer.remaining_bytes(), 0u);
   ASSERT_TRUE(Copy(&reader, &writer).ok());
-  EXPECT_EQ(writer.missing_bytes(), 0u);
+  EXPECT_EQ(writer.remaining_bytes(), 0u);
   EXPECT_EQ(ContentOf(writer.dir()), ContentOf(from));
 }
 
@@ -63,8 +63,8 @@ TEST(SnapshotFilesTest, CopiesEmptyFilesAndDirectories) {
 TEST(SnapshotFilesTest, RejectsInvalidChunks) {
   const TempDir temp_dir;
   const std::vector<SnapshotFile> files = {{"a", 10}, {"b", 10}};
-  const auto chunk = [](uint64_t begin, size_t bytes, bool is_last = false) {
-    SnapshotChunk created{.begin = begin, .bytes = std::string(bytes, 'x'), .is_last = is_last};
+  const auto chunk = [](uint64_t offset, size_t bytes, bool is_last = false) {
+    SnapshotChunk created{.offset = offset, .bytes = std::string(bytes, 'x'), .is_last = is_last};
     created.checksum = ChecksumOf(created);
     return created;
   };

@@ -60,7 +60,9 @@ class SnapshotReceiver {
  private:
   using Key = std::pair<StoreId, uint64_t>;  // The sender's store id and the transfer id.
 
-  static Key KeyOf(const SnapshotOffer& offer) { return {offer.hello.from.store, offer.transfer}; }
+  static Key KeyOf(const SnapshotOffer& offer) {
+    return {offer.hello.from.store, offer.transfer_id};
+  }
   // Gets a directory path from the host, creates it, and returns a writer for it.
   StatusOr<SnapshotWriter> Accept(const SnapshotOffer& offer);
 

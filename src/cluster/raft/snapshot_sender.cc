@@ -146,7 +146,7 @@ void SnapshotSender::Transfer::Dial() {
     if (created.ok()) {
       channel = channel_ = *created;
       const SnapshotOffer offer{.hello = HelloTo(*peer, sender_.self_),
-                                .transfer = id_,
+                                .transfer_id = id_,
                                 .name = snapshot_.name,
                                 .message = snapshot_.message,
                                 .files = reader_->files()};

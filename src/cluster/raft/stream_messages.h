@@ -40,7 +40,7 @@ struct MessageFrame {
   struct Part {
     GroupId group;
     std::string bytes;
-    uint64_t missing_bytes = 0;  // Bytes remaining in later fragments.
+    uint64_t remaining_bytes = 0;  // Bytes remaining in later fragments.
   };
   std::vector<consensus::GroupMessage> messages;
   std::optional<Part> part;
@@ -58,8 +58,8 @@ struct SnapshotFile {
 // Starts a snapshot transfer, or resumes one after its stream broke.
 struct SnapshotOffer {
   StreamHello hello;
-  uint64_t transfer = 0;  // A random id that stays the same when the transfer resumes.
-  std::string name;       // See consensus::SnapshotTransfer.
+  uint64_t transfer_id = 0;  // A random id that stays the same when the transfer resumes.
+  std::string name;          // See consensus::SnapshotTransfer.
   consensus::GroupMessage message;
   std::vector<SnapshotFile> files;
 };
@@ -71,7 +71,7 @@ struct SnapshotProgress {
 
 // A range of bytes from a single file.
 struct SnapshotChunk {
-  uint64_t begin = 0;  // Offset in the concatenated files.
+  uint64_t offset = 0;  // Offset in the concatenated files.
   std::string bytes;
   uint64_t checksum = 0;  // See ChecksumOf.
   bool is_last = false;   // The final chunk of the snapshot.

@@ -677,7 +677,7 @@ StatusOr<WriteResult> FakeCluster::Apply(const cluster::WriteRequest& request, S
     for (const PointId& id : overwrite->ids) {
       if (!status.ok()) break;
       auto& [point, version] = shard->state.points.at(id);
-      if (request.not_after != 0 && version > request.not_after) continue;
+      if (request.max_mod_index != 0 && version > request.max_mod_index) continue;
       point.payload = overwrite->payload;
       version = result.index.value();
       ++result.changed_count;

@@ -24,8 +24,9 @@
 
 namespace vectron::shard {
 
-// Inverted index for one payload path. Maps each value to the point versions that have it (see
-// PayloadIndexes). Arrays are indexed by their elements. Entries are never removed.
+// A column is the in-memory inverted index of one payload field (path). It maps each value to the
+// point versions that have it (see PayloadIndexes). Arrays are indexed by their elements. Entries
+// are never removed.
 //
 // Concurrent reads are safe; writes require external synchronization.
 class Column {

@@ -12,8 +12,8 @@
 
 namespace vectron::shard {
 
-// Counts the selected points per string, integer and boolean value of a column, and keeps the most
-// frequent values. Call Count once, then Take.
+// Counts the selected points per string, integer and boolean value of a column (the in-memory index
+// of one payload field), and keeps the most frequent values. Call Count once, then Take.
 //
 // Not thread-safe. The column must not be modified during Count.
 class FacetCounter {

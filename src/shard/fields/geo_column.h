@@ -13,9 +13,9 @@
 
 namespace vectron::shard {
 
-// Geo index that maps locations to point versions. Locations are grouped into latitude strips and
-// sorted by longitude within each strip. A query scans one longitude range in each strip that the
-// area overlaps.
+// The geo part of a column (the in-memory index of one payload field). It maps locations to point
+// versions. Locations are grouped into latitude strips and sorted by longitude within each strip. A
+// query scans one longitude range in each strip that the area overlaps.
 //
 // Concurrent reads are safe; writes require external synchronization.
 class GeoColumn {

@@ -9,8 +9,9 @@
 
 namespace vectron::shard {
 
-// Keeps a column from exceeding the process's memory limit. A column can be a hundred times larger
-// than its payloads, so admission control on writes is not enough. Not thread-safe.
+// Keeps a column (the in-memory index of one payload field) from exceeding the process's memory
+// limit. A column can be a hundred times larger than its payloads, so admission control on writes
+// is not enough. Not thread-safe.
 class GrowthGuard {
  public:
   GrowthGuard() = default;  // no limit
@@ -20,7 +21,8 @@ class GrowthGuard {
   GrowthGuard(const MemoryLimit* memory, bool is_declared)
       : memory_(memory), is_declared_(is_declared) {}
 
-  // Returns true if about `bytes` more may be allocated and this thread's budget has not run out.
+  // Returns true if about `bytes` more may be allocated and the current request's work budget
+  // (base/budget.h) has not run out.
   bool Admit(size_t bytes) {
     if (!ChargeWork(work::kLookup)) return false;
     unmeasured_bytes_ += bytes;

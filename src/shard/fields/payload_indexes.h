@@ -37,7 +37,8 @@ namespace vectron::shard {
 FilterInput FilterInputOf(const PointId& id, const RecordView& record, const Schema& schema);
 
 // A shard's in-memory payload indexes, used to evaluate filters. They are created by the first
-// filtered read, have one Column per path that filters use, and are updated by every later write.
+// filtered read, have one Column (the index of one payload field) per path that filters use, and
+// are updated by every later write.
 //
 // The indexes are multi-versioned. Each write of a point gets a new version number, whose indexed
 // values never change. A filter is evaluated against a ReadView, so it sees a consistent state

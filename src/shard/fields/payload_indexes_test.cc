@@ -107,7 +107,7 @@ class FilteredShardTest : public ShardFixture {
       return fmt::format(R"({{"slice":{{"total":3,"index":{}}}}})", random_.Below(3));
     }
     if (random_.Below(10) == 0) {
-      const auto& vectors = options_.description.vectors;
+      const auto& vectors = options_.descriptor.vectors;
       return fmt::format(R"({{"has_vector":"{}"}})", vectors[random_.Below(vectors.size())].name);
     }
     if (random_.Below(8) == 0) {
@@ -160,7 +160,7 @@ class FilteredShardTest : public ShardFixture {
   std::set<PointId> IdsFromSearch(const FilterRef& filter) const {
     SearchQuery query{.k = 1'000, .filter = filter};
     query.params.set_exact(true);
-    query.vector.assign(options_.description.vectors[0].dimension, 0.25f);
+    query.vector.assign(options_.descriptor.vectors[0].dimension, 0.25f);
     const auto hits = shard_->Search(query, {});
     EXPECT_TRUE(hits.ok()) << hits.status();
     std::set<PointId> ids;
@@ -222,7 +222,7 @@ TEST_F(FilteredShardTest, TenantFilterIsolatesPointsUnderConcurrentWrites) {
   Thread reader("reader", ThreadPriority::kNormal, [&] {
     SearchQuery query{.k = 20,
                       .filter = JsonFilter(R"({"must":[{"key":"tenant","match":{"value":1}}]})")};
-    query.vector.assign(options_.description.vectors[0].dimension, 0.25f);
+    query.vector.assign(options_.descriptor.vectors[0].dimension, 0.25f);
     while (!stop) {
       const auto hits = shard_->Search(query, {.payload = true});
       ASSERT_TRUE(hits.ok()) << hits.status();

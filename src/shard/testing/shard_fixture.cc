@@ -205,12 +205,12 @@ ShardFixture::ShardFixture()
   resources_ = std::make_shared<storage::SharedResources>(resources);
   options_.shard = ShardId(17);
   options_.dir = dir_.Join("shard");
-  options_.description.vectors.resize(3);
-  options_.description.vectors[0].dimension = 8;
-  options_.description.vectors[1].name = "small";
-  options_.description.vectors[1].dimension = 3;
-  options_.description.vectors[1].metric = Metric::kCosine;
-  options_.description.vectors[2] = {
+  options_.descriptor.vectors.resize(3);
+  options_.descriptor.vectors[0].dimension = 8;
+  options_.descriptor.vectors[1].name = "small";
+  options_.descriptor.vectors[1].dimension = 3;
+  options_.descriptor.vectors[1].metric = Metric::kCosine;
+  options_.descriptor.vectors[2] = {
       .name = "words", .metric = Metric::kDot, .kind = VectorKind::kSparse};
   options_.checkpoint_changed_min = 1;
   options_.checkpoint_changed_fraction = 0;
@@ -346,7 +346,7 @@ void ShardFixture::ExpectEqualToModel(const Shard& shard) const {
   SearchQuery query;
   query.params.set_exact(true);
   query.k = static_cast<uint32_t>(model_.points().size()) + 10;
-  query.vector.assign(options_.description.vectors[0].dimension, 0.25f);
+  query.vector.assign(options_.descriptor.vectors[0].dimension, 0.25f);
   const auto found = shard.Search(query, {});
   ASSERT_TRUE(found.ok()) << found.status();
   std::map<PointId, float> distances;
@@ -427,10 +427,10 @@ Point ShardFixture::MakePoint(PointId id, Random* random) const {
     }
     return named_vector;
   };
-  if (random->Below(10) != 0) point.vectors.push_back(vector(options_.description.vectors[0]));
-  if (random->Below(3) == 0) point.vectors.push_back(vector(options_.description.vectors[1]));
+  if (random->Below(10) != 0) point.vectors.push_back(vector(options_.descriptor.vectors[0]));
+  if (random->Below(3) == 0) point.vectors.push_back(vector(options_.descriptor.vectors[1]));
   if (random->Below(2) == 0) {
-    NamedVector words{options_.description.vectors[2].name, {}};
+    NamedVector words{options_.descriptor.vectors[2].name, {}};
     for (uint32_t index = 0; index < 8; ++index) {
       if (random->Below(3) != 0) continue;
       words.indices.push_back(index < 7 ? index : 4'000'000'000);

@@ -46,10 +46,10 @@ std::string ToUtf8(std::string_view text) {
   return valid;
 }
 
-// Qdrant clients match on the exact text of these messages. An error that has `detail` uses
-// Qdrant's wording.
+// Qdrant clients match on the exact text of these messages. An error with a detail named
+// `detail_key` uses Qdrant's wording.
 struct QdrantMessage {
-  std::string_view detail;
+  std::string_view detail_key;
   std::string_view before;  // Precedes the detail's value.
   std::string_view after;
 };
@@ -62,8 +62,8 @@ constexpr QdrantMessage kQdrantMessages[] = {
 std::string MessageOf(const Status& status, ErrorDetails* details) {
   std::string original(status.message());
   for (const QdrantMessage& translation : kQdrantMessages) {
-    for (const auto& [detail, value] : *details) {
-      if (detail != translation.detail) continue;
+    for (const auto& [key, value] : *details) {
+      if (key != translation.detail_key) continue;
       std::string message(translation.before);
       message.append(value).append(translation.after);
       details->emplace_back("message", std::move(original));

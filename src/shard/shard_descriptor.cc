@@ -1,4 +1,4 @@
-#include "shard/description.h"
+#include "shard/shard_descriptor.h"
 
 #include <fmt/format.h>
 
@@ -14,10 +14,10 @@ namespace {
 
 namespace pb = ::vectron::internal;
 
-StatusOr<pb::ShardDescription> Parse(std::string_view bytes) {
-  pb::ShardDescription message;
+StatusOr<pb::ShardDescriptor> Parse(std::string_view bytes) {
+  pb::ShardDescriptor message;
   if (message.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return message;
-  return Corruption("cannot parse shard description");
+  return Corruption("cannot parse shard descriptor");
 }
 
 // Stored in place of the `added_version` of an orphaned vector.
@@ -31,8 +31,8 @@ VectorConfig VacantConfig() {
 
 }  // namespace
 
-void EncodeDescription(const Description& description, pb::ShardDescription* out) {
-  for (const VectorConfig& config : description.vectors) {
+void EncodeDescriptor(const ShardDescriptor& descriptor, pb::ShardDescriptor* out) {
+  for (const VectorConfig& config : descriptor.vectors) {
     auto* vector = out->add_vectors();
     vector->set_name(config.name);
     vector->set_dimension(config.dimension);
@@ -47,28 +47,28 @@ void EncodeDescription(const Description& description, pb::ShardDescription* out
     vector->set_on_disk(config.on_disk);
     vector->set_datatype(static_cast<uint32_t>(config.datatype));
   }
-  for (const VectorSlot& slot : description.slots) {
+  for (const VectorSlot& slot : descriptor.slots) {
     auto* encoded = out->add_slots();
     encoded->set_since(slot.since);
     encoded->set_is_vacant(slot.is_vacant);
   }
-  out->set_first(description.range.first);
-  out->set_last(description.range.last);
-  out->set_version(description.version);
+  out->set_first(descriptor.range.first);
+  out->set_last(descriptor.range.last);
+  out->set_version(descriptor.version);
 }
 
-std::string EncodeDescription(const Description& description) {
-  pb::ShardDescription message;
-  EncodeDescription(description, &message);
+std::string EncodeDescriptor(const ShardDescriptor& descriptor) {
+  pb::ShardDescriptor message;
+  EncodeDescriptor(descriptor, &message);
   std::string encoded;
   VECTRON_CHECK(message.SerializeToString(&encoded));
   return encoded;
 }
 
-StatusOr<Description> DecodeDescription(const pb::ShardDescription& message) {
-  Description description;
+StatusOr<ShardDescriptor> DecodeDescriptor(const pb::ShardDescriptor& message) {
+  ShardDescriptor descriptor;
   for (const auto& vector : message.vectors()) {
-    VectorConfig& config = description.vectors.emplace_back();
+    VectorConfig& config = descriptor.vectors.emplace_back();
     config.name = vector.name();
     config.dimension = vector.dimension();
     config.metric = static_cast<Metric>(vector.metric());
@@ -77,7 +77,7 @@ StatusOr<Description> DecodeDescription(const pb::ShardDescription& message) {
         QuantizationName(config.quantization) == "unknown" ||
         vector.kind() > static_cast<uint32_t>(VectorKind::kMulti)) {
       return Corruption(
-          fmt::format("invalid shard description: vector \"{}\" has an unknown kind", config.name));
+          fmt::format("invalid shard descriptor: vector \"{}\" has an unknown kind", config.name));
     }
     config.hnsw = {vector.hnsw_m(), vector.hnsw_ef_construction(), vector.hnsw_ef_search()};
     if (vector.kind() != 0) config.kind = static_cast<VectorKind>(vector.kind());
@@ -86,58 +86,60 @@ StatusOr<Description> DecodeDescription(const pb::ShardDescription& message) {
     config.on_disk = vector.on_disk();
     config.datatype = static_cast<Datatype>(vector.datatype());
   }
-  description.range = {message.first(), message.last()};
-  description.version = message.version();
+  descriptor.range = {message.first(), message.last()};
+  descriptor.version = message.version();
   for (const auto& slot : message.slots()) {
-    description.slots.push_back({slot.since(), slot.is_vacant()});
+    descriptor.slots.push_back({slot.since(), slot.is_vacant()});
   }
-  std::vector<VectorConfig> live = description.vectors;
-  if (!description.slots.empty()) {
-    if (description.slots.size() != live.size() || live.size() > kVectorNamesMax) {
-      return Corruption("invalid shard description: bad number of vector slots");
+  std::vector<VectorConfig> live = descriptor.vectors;
+  if (!descriptor.slots.empty()) {
+    if (descriptor.slots.size() != live.size() || live.size() > kVectorNamesMax) {
+      return Corruption("invalid shard descriptor: bad number of vector slots");
     }
     live.clear();
-    for (size_t number = 0; number < description.slots.size(); ++number) {
-      if (description.slots[number].is_vacant) {
-        description.vectors[number] = VacantConfig();
+    for (size_t number = 0; number < descriptor.slots.size(); ++number) {
+      if (descriptor.slots[number].is_vacant) {
+        descriptor.vectors[number] = VacantConfig();
       } else {
-        live.push_back(description.vectors[number]);
+        live.push_back(descriptor.vectors[number]);
       }
     }
   }
   const Status valid = ValidateVectorConfigs(live);
   if (!valid.ok()) {
-    return Corruption(fmt::format("invalid shard description: {}", std::string(valid.message())));
+    return Corruption(fmt::format("invalid shard descriptor: {}", std::string(valid.message())));
   }
-  if (description.version == 0 || description.range.first > description.range.last) {
-    return Corruption("invalid shard description: bad hash range or version");
+  if (descriptor.version == 0 || descriptor.range.first > descriptor.range.last) {
+    return Corruption("invalid shard descriptor: bad hash range or version");
   }
-  return description;
+  return descriptor;
 }
 
-StatusOr<Description> DecodeDescription(std::string_view bytes) {
-  VECTRON_ASSIGN_OR_RETURN(const pb::ShardDescription message, Parse(bytes));
-  return DecodeDescription(message);
+StatusOr<ShardDescriptor> DecodeDescriptor(std::string_view bytes) {
+  VECTRON_ASSIGN_OR_RETURN(const pb::ShardDescriptor message, Parse(bytes));
+  return DecodeDescriptor(message);
 }
 
 void EncodeDesiredVectors(const std::vector<VectorConfig>& vectors, pb::DesiredVectors* out) {
-  pb::ShardDescription message;
-  EncodeDescription(Description{.vectors = vectors}, &message);
+  pb::ShardDescriptor message;
+  EncodeDescriptor(ShardDescriptor{.vectors = vectors}, &message);
   *out->mutable_vectors() = message.vectors();
 }
 
 StatusOr<std::vector<VectorConfig>> DecodeDesiredVectors(const pb::DesiredVectors& message) {
-  pb::ShardDescription wrapper;
+  pb::ShardDescriptor wrapper;
   *wrapper.mutable_vectors() = message.vectors();
   wrapper.set_version(1);
-  VECTRON_ASSIGN_OR_RETURN(Description description, DecodeDescription(wrapper));
-  return std::move(description.vectors);
+  VECTRON_ASSIGN_OR_RETURN(ShardDescriptor descriptor, DecodeDescriptor(wrapper));
+  return std::move(descriptor.vectors);
 }
 
 bool IsOrphaned(const VectorConfig& vector) { return vector.added_version == kOrphanedVersion; }
 
-Description WithDesiredVectors(Description current, const std::vector<VectorConfig>& desired,
-                               uint64_t applied_version, uint64_t desired_version, uint64_t index) {
+ShardDescriptor WithDesiredVectors(ShardDescriptor current,
+                                   const std::vector<VectorConfig>& desired,
+                                   uint64_t applied_version, uint64_t desired_version,
+                                   uint64_t index) {
   // After an unsafe placement recovery, a vector that is missing from `desired` was not necessarily
   // removed: the recovered catalog may be older than the vector.
   const bool was_recovered =
@@ -186,11 +188,11 @@ Description WithDesiredVectors(Description current, const std::vector<VectorConf
   return current;
 }
 
-bool HasExactVectors(const Description& description, const std::vector<VectorConfig>& vectors) {
+bool HasExactVectors(const ShardDescriptor& descriptor, const std::vector<VectorConfig>& vectors) {
   size_t count = 0;
-  for (size_t number = 0; number < description.vectors.size(); ++number) {
-    if (!description.slots.empty() && description.slots[number].is_vacant) continue;
-    const VectorConfig& existing = description.vectors[number];
+  for (size_t number = 0; number < descriptor.vectors.size(); ++number) {
+    if (!descriptor.slots.empty() && descriptor.slots[number].is_vacant) continue;
+    const VectorConfig& existing = descriptor.vectors[number];
     const VectorConfig* const desired_config = FindVectorByName(vectors, existing.name);
     if (desired_config != nullptr && IsSameVectorSpace(*desired_config, existing)) {
       ++count;
@@ -201,7 +203,7 @@ bool HasExactVectors(const Description& description, const std::vector<VectorCon
   return count == vectors.size();
 }
 
-bool HasSameVectors(const Description& a, const Description& b) {
+bool HasSameVectors(const ShardDescriptor& a, const ShardDescriptor& b) {
   const auto is_same = [](const VectorConfig& x, const VectorConfig& y) {
     return IsSameVectorSpace(x, y) && x.added_version == y.added_version;
   };
@@ -209,11 +211,11 @@ bool HasSameVectors(const Description& a, const Description& b) {
                                           b.vectors.end(), is_same);
 }
 
-StatusOr<Description> DecodeLegacyDescription(std::string_view stored,
-                                              const Description& reference) {
-  VECTRON_ASSIGN_OR_RETURN(const pb::ShardDescription message, Parse(stored));
-  Description description = reference;
-  description.vectors.clear();
+StatusOr<ShardDescriptor> DecodeLegacyDescriptor(std::string_view stored,
+                                                 const ShardDescriptor& reference) {
+  VECTRON_ASSIGN_OR_RETURN(const pb::ShardDescriptor message, Parse(stored));
+  ShardDescriptor descriptor = reference;
+  descriptor.vectors.clear();
   for (const auto& vector : message.vectors()) {
     const VectorConfig* config = FindVectorByName(reference.vectors, vector.name());
     if (config == nullptr || config->dimension != vector.dimension() ||
@@ -224,14 +226,14 @@ StatusOr<Description> DecodeLegacyDescription(std::string_view stored,
                                    vector.name(), vector.dimension(),
                                    MetricName(static_cast<Metric>(vector.metric()))));
     }
-    description.vectors.push_back(*config);
+    descriptor.vectors.push_back(*config);
   }
-  if (description.vectors.size() != reference.vectors.size()) {
+  if (descriptor.vectors.size() != reference.vectors.size()) {
     return MakeError(Reason::kIncompatibleFormat,
                      fmt::format("{} vectors are stored, the collection has {}",
-                                 description.vectors.size(), reference.vectors.size()));
+                                 descriptor.vectors.size(), reference.vectors.size()));
   }
-  return description;
+  return descriptor;
 }
 
 }  // namespace vectron::shard

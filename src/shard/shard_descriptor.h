@@ -11,7 +11,7 @@
 #include "shard/schema.h"
 
 namespace vectron::internal {
-class ShardDescription;
+class ShardDescriptor;
 class DesiredVectors;
 }  // namespace vectron::internal
 
@@ -21,21 +21,21 @@ namespace vectron::shard {
 // created with it, and later ones read it from the log or a snapshot, never from the current
 // cluster map. Only the index settings of its vectors are local: they describe the indexes that
 // this replica has built (see IndexRebuilder).
-struct Description {
+struct ShardDescriptor {
   std::vector<VectorConfig> vectors;   // A vector's position is its number in storage keys.
   HashRange range;                     // Range of point id hashes.
   uint64_t version = 1;                // Version of the range (Epoch::version).
   std::vector<VectorSlot> slots = {};  // Empty until a vector is added or removed.
 
-  bool operator==(const Description&) const = default;
+  bool operator==(const ShardDescriptor&) const = default;
 };
-using DescriptionPtr = std::shared_ptr<const Description>;
+using ShardDescriptorPtr = std::shared_ptr<const ShardDescriptor>;
 
-void EncodeDescription(const Description& description, vectron::internal::ShardDescription* out);
-std::string EncodeDescription(const Description& description);
-// Returns CORRUPTION if the description is invalid.
-StatusOr<Description> DecodeDescription(const vectron::internal::ShardDescription& message);
-StatusOr<Description> DecodeDescription(std::string_view bytes);
+void EncodeDescriptor(const ShardDescriptor& descriptor, vectron::internal::ShardDescriptor* out);
+std::string EncodeDescriptor(const ShardDescriptor& descriptor);
+// Returns CORRUPTION if the descriptor is invalid.
+StatusOr<ShardDescriptor> DecodeDescriptor(const vectron::internal::ShardDescriptor& message);
+StatusOr<ShardDescriptor> DecodeDescriptor(std::string_view bytes);
 
 void EncodeDesiredVectors(const std::vector<VectorConfig>& vectors,
                           vectron::internal::DesiredVectors* out);
@@ -52,17 +52,19 @@ bool IsOrphaned(const VectorConfig& vector);
 // `applied_version`, so a vector that was added later replaces one with the same name. If placement
 // was recovered between the two versions, a missing vector is orphaned instead of removed.
 // Applying the same entry to the result changes nothing.
-Description WithDesiredVectors(Description current, const std::vector<VectorConfig>& desired,
-                               uint64_t applied_version, uint64_t desired_version, uint64_t index);
-// Returns true if `description` has exactly these vectors, in any order, apart from orphaned ones.
+ShardDescriptor WithDesiredVectors(ShardDescriptor current,
+                                   const std::vector<VectorConfig>& desired,
+                                   uint64_t applied_version, uint64_t desired_version,
+                                   uint64_t index);
+// Returns true if `descriptor` has exactly these vectors, in any order, apart from orphaned ones.
 // Ignores changeable settings.
-bool HasExactVectors(const Description& description, const std::vector<VectorConfig>& vectors);
+bool HasExactVectors(const ShardDescriptor& descriptor, const std::vector<VectorConfig>& vectors);
 // Returns true if both have the same vectors under the same numbers. Ignores changeable settings.
-bool HasSameVectors(const Description& a, const Description& b);
+bool HasSameVectors(const ShardDescriptor& a, const ShardDescriptor& b);
 
-// Decodes a legacy description, which has only vector names, dimensions and metrics, and fills in
+// Decodes a legacy descriptor, which has only vector names, dimensions and metrics, and fills in
 // the rest from `reference`. Returns INCOMPATIBLE_FORMAT if the vectors do not match.
-StatusOr<Description> DecodeLegacyDescription(std::string_view stored,
-                                              const Description& reference);
+StatusOr<ShardDescriptor> DecodeLegacyDescriptor(std::string_view stored,
+                                                 const ShardDescriptor& reference);
 
 }  // namespace vectron::shard
