@@ -159,7 +159,7 @@ TEST_F(ShardLifecycleTest, SuccessorIsCreatedAfterRestart) {
   EXPECT_EQ(*Count(17), 1u);
   placement_.SetCollections({});
   ASSERT_TRUE(WaitUntil([&] { return std::filesystem::is_empty(options_.dir); }));
-  EXPECT_FALSE(host_->HasLog(GroupOf(ShardId(16))));
+  EXPECT_TRUE(WaitUntil([&] { return !host_->HasLog(GroupOf(ShardId(16))); }));
 }
 
 // --- crashes between lifecycle steps ---
