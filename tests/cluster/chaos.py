@@ -164,7 +164,12 @@ class Faults:
         return self._nodes
 
     def compact_and_kill(self):
-        self._target.client("admin", "compact", "--collection", workload.COLLECTION)
+        # The command fails if a connection to a replica is reset, and is then safe to repeat.
+        command = ("admin", "compact", "--collection", workload.COLLECTION)
+        deadline = time.monotonic() + AVAILABILITY_TIMEOUT_S
+        while (result := self._target.client(*command, check=False)).returncode != 0:
+            assert "UNAVAILABLE" in result.stderr and time.monotonic() < deadline, result.stderr
+            time.sleep(1)
         return self.kill()
 
     def expensive_requests(self):
