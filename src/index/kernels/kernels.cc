@@ -1,7 +1,6 @@
 #include "index/kernels/kernels.h"
 
-#include <absl/strings/ascii.h>
-
+#include <cctype>
 #include <cstdlib>
 #include <string>
 #include <string_view>
@@ -38,7 +37,8 @@ namespace {
 bool IsNameOf(Isa isa, std::string_view text) {
   std::string normalized;
   for (const char c : text) {
-    if (c != '-' && c != '_') normalized += absl::ascii_tolower(static_cast<unsigned char>(c));
+    if (c == '-' || c == '_') continue;
+    normalized += static_cast<char>(std::tolower(static_cast<unsigned char>(c)));
   }
   return normalized == IsaName(isa);
 }
