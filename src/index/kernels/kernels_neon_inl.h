@@ -128,32 +128,39 @@ enum class FloatMetric { kL2, kL1, kDot, kDotNorm };
 template <FloatMetric kMetric>
 inline void FloatSums(const float* query, const std::byte* const* rows, size_t count,
                       size_t dimension, float* sums, float* squares) {
+  // Summing in blocks limits the rounding error at up to 65,535 dimensions.
+  constexpr size_t kBlockDimension = 4096;
   for (size_t first = 0; first < count; first += 4) {
     const FourRows four(rows, first, count);
-    float32x4_t sum[4] = {vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0)};
-    float32x4_t square[4] = {vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0)};
-    for (size_t d = 0; d < dimension; d += 4) {
-      const float32x4_t q = LoadFloats(query, d, dimension);
-      for (size_t i = 0; i < 4; ++i) {
-        const float32x4_t x = LoadFloats(reinterpret_cast<const float*>(four.row[i]), d, dimension);
-        if constexpr (kMetric == FloatMetric::kL2) {
-          const float32x4_t difference = vsubq_f32(x, q);
-          sum[i] = vfmaq_f32(sum[i], difference, difference);
-        } else if constexpr (kMetric == FloatMetric::kL1) {
-          sum[i] = vaddq_f32(sum[i], vabdq_f32(x, q));
-        } else {
-          sum[i] = vfmaq_f32(sum[i], x, q);
+    float sum_total[4] = {};
+    float square_total[4] = {};
+    for (size_t begin = 0; begin < dimension; begin += kBlockDimension) {
+      const size_t end = dimension - begin < kBlockDimension ? dimension : begin + kBlockDimension;
+      float32x4_t sum[4] = {vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0)};
+      float32x4_t square[4] = {vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0), vdupq_n_f32(0)};
+      for (size_t d = begin; d < end; d += 4) {
+        const float32x4_t q = LoadFloats(query, d, dimension);
+        for (size_t i = 0; i < 4; ++i) {
+          const float32x4_t x =
+              LoadFloats(reinterpret_cast<const float*>(four.row[i]), d, dimension);
+          if constexpr (kMetric == FloatMetric::kL2) {
+            const float32x4_t difference = vsubq_f32(x, q);
+            sum[i] = vfmaq_f32(sum[i], difference, difference);
+          } else if constexpr (kMetric == FloatMetric::kL1) {
+            sum[i] = vaddq_f32(sum[i], vabdq_f32(x, q));
+          } else {
+            sum[i] = vfmaq_f32(sum[i], x, q);
+          }
+          if constexpr (kMetric == FloatMetric::kDotNorm) square[i] = vfmaq_f32(square[i], x, x);
         }
-        if constexpr (kMetric == FloatMetric::kDotNorm) square[i] = vfmaq_f32(square[i], x, x);
+      }
+      for (size_t i = 0; i < 4; ++i) {
+        sum_total[i] += vaddvq_f32(sum[i]);
+        square_total[i] += vaddvq_f32(square[i]);
       }
     }
-    float out[4];
-    for (size_t i = 0; i < 4; ++i) out[i] = vaddvq_f32(sum[i]);
-    CopyOut(out, first, count, sums);
-    if constexpr (kMetric == FloatMetric::kDotNorm) {
-      for (size_t i = 0; i < 4; ++i) out[i] = vaddvq_f32(square[i]);
-      CopyOut(out, first, count, squares);
-    }
+    CopyOut(sum_total, first, count, sums);
+    if constexpr (kMetric == FloatMetric::kDotNorm) CopyOut(square_total, first, count, squares);
   }
 }
 
