@@ -69,8 +69,8 @@ class ShardTransfer {
   ShardTransfer(const ShardTransfer&) = delete;
   ShardTransfer& operator=(const ShardTransfer&) = delete;
 
-  // See cluster::TransferRequest::Step. An export fails with UNAVAILABLE unless the shard has the
-  // vectors of `config`, which the request carries in `data` as an encoded shard descriptor.
+  // See cluster::TransferRequest::Step. An export fails with UNAVAILABLE unless the shard's vector
+  // schema matches `config`, which the request carries in `data` as an encoded shard descriptor.
   StatusOr<cluster::TransferResponse> Export(const CollectionConfig& config);
   StatusOr<std::string> Read(const std::string& path, uint64_t offset);
   Status BeginImport();

@@ -22,10 +22,10 @@ namespace vectron::shard {
 // cluster map. Only the index settings of its vectors are local: they describe the indexes that
 // this replica has built (see IndexRebuilder).
 struct ShardDescriptor {
-  std::vector<VectorConfig> vectors;   // A vector's position is its number in storage keys.
+  std::vector<VectorConfig> vectors;   // A field's position is its id in storage keys.
   HashRange range;                     // Range of point id hashes.
   uint64_t version = 1;                // Version of the range (Epoch::version).
-  std::vector<VectorSlot> slots = {};  // Empty until a vector is added or removed.
+  std::vector<VectorSlot> slots = {};  // Empty until a field is added or removed.
 
   bool operator==(const ShardDescriptor&) const = default;
 };
@@ -43,23 +43,23 @@ void EncodeDesiredVectors(const std::vector<VectorConfig>& vectors,
 StatusOr<std::vector<VectorConfig>> DecodeDesiredVectors(
     const vectron::internal::DesiredVectors& message);
 
-// Returns true if the shard has this vector but the catalog lost it in an unsafe placement
-// recovery. The shard keeps its values until the vector is added again.
+// Returns true if the shard has this vector field but the catalog lost it in an unsafe placement
+// recovery. The shard keeps its data until the field is created again.
 bool IsOrphaned(const VectorConfig& vector);
 
-// Returns `current` after the log entry at `index` adds and removes vectors to match `desired`, the
-// collection's vectors at map version `desired_version`. The shard has applied the changes up to
-// `applied_version`, so a vector that was added later replaces one with the same name. If placement
-// was recovered between the two versions, a missing vector is orphaned instead of removed.
-// Applying the same entry to the result changes nothing.
+// Returns `current` with its vector fields updated to match `desired`, the collection's fields at
+// map version `desired_version`, as applied by the log entry at `index`. A field created after
+// `applied_version`, the last version that the shard applied, replaces any field with the same
+// name. If placement was recovered between the two versions, a missing field is orphaned instead of
+// removed. Applying the same entry to the result changes nothing.
 ShardDescriptor WithDesiredVectors(ShardDescriptor current,
                                    const std::vector<VectorConfig>& desired,
                                    uint64_t applied_version, uint64_t desired_version,
                                    uint64_t index);
-// Returns true if `descriptor` has exactly these vectors, in any order, apart from orphaned ones.
-// Ignores changeable settings.
+// Returns true if `descriptor` has exactly these vector fields, in any order, apart from orphaned
+// ones. Ignores mutable settings.
 bool HasExactVectors(const ShardDescriptor& descriptor, const std::vector<VectorConfig>& vectors);
-// Returns true if both have the same vectors under the same numbers. Ignores changeable settings.
+// Returns true if both have the same vector fields with the same ids. Ignores mutable settings.
 bool HasSameVectors(const ShardDescriptor& a, const ShardDescriptor& b);
 
 // Decodes a legacy descriptor, which has only vector names, dimensions and metrics, and fills in
