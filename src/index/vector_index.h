@@ -28,7 +28,7 @@ inline constexpr Slot kNoSlot = ~Slot{0};
 inline constexpr uint64_t kSlotsMax = (uint64_t{1} << 31) - 1;
 
 // Default for IndexOptions::scanned_components_max. Equivalent to 40,960 vectors of dimension 128
-// or 20,480 of dimension 384, which take a few tenths of a millisecond to scan.
+// or 20,480 of dimension 384, which take about a millisecond to scan.
 inline constexpr uint64_t kScannedComponentsMax = uint64_t{10} << 20;
 
 struct IndexOptions {
@@ -47,9 +47,9 @@ struct IndexOptions {
   // If not null, the index and its checkpoints hold only the graph and the codes, and full vectors
   // are read from here. A search then also returns the errors of these reads.
   std::shared_ptr<const VectorSource> vector_source;
-  // An index with at most this many vector components in total (plus 128 per vector for overhead)
-  // is always searched exhaustively: a graph search would be barely faster and could miss results.
-  // Set to 0 to disable this rule in tests and benchmarks of the graph.
+  // A collection with at most this many vector components in total (plus 128 per vector for
+  // overhead) is searched exhaustively, because exact results are cheap at that size. See
+  // SearchOptions::shard_count. Set to 0 to disable this rule in tests and benchmarks of the graph.
   uint64_t scanned_components_max = kScannedComponentsMax;
 };
 
@@ -89,6 +89,9 @@ struct SearchOptions {
   uint32_t k = 10;     // >= 1
   uint32_t ef = 64;    // Beam width. Raised to k if smaller.
   bool exact = false;  // Scan every vector instead of searching the graph.
+  // Number of shards that the request searches (>= 1). Each gets an equal share of
+  // IndexOptions::scanned_components_max, so adding shards does not add to the cost of scanning.
+  uint32_t shard_count = 1;
 
   // Uses the full vectors throughout, as if there were no codes.
   bool ignore_codes = false;
@@ -128,6 +131,15 @@ struct SearchOptions {
   };
   std::optional<After> after;
 };
+
+// Returns whether `vector_count` vectors are within this shard's share of
+// IndexOptions::scanned_components_max.
+inline bool IsSmallEnoughToScan(uint64_t vector_count, const IndexOptions& index,
+                                const SearchOptions& search) {
+  constexpr uint64_t kRowOverheadComponents = 128;  // Fixed cost of scanning one vector.
+  return vector_count * (index.dimension + kRowOverheadComponents) <=
+         index.scanned_components_max / search.shard_count;
+}
 
 struct IndexStats {
   uint64_t live_count = 0;              // Vectors that were put and not deleted.

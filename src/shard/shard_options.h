@@ -58,6 +58,8 @@ struct ReadLimits {
   size_t page_memory_bytes_max = std::numeric_limits<size_t>::max();
   // Default ef for searches that specify none. 0 means the value in the shard's descriptor.
   uint32_t ef = 0;
+  // Number of shards of the collection (>= 1). See index::SearchOptions::shard_count.
+  uint32_t shard_count = 1;
 };
 
 // Dependencies of a shard. They are not owned and must outlive it.

@@ -136,6 +136,7 @@ StatusOr<std::vector<ScoredRecord>> ShardReader::SearchIn(
   index::SearchOptions options;
   options.ef = EffectiveEf(query, limits.ef, config);
   options.exact = query.params.exact();
+  options.shard_count = limits.shard_count;
   options.ignore_codes = query.params.ignore_quantization();
   options.rescore = !query.params.skip_rescoring();
   options.oversampling = std::max(query.params.oversampling(), 1.0f);

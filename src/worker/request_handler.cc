@@ -506,7 +506,8 @@ void RequestHandler::Search(cluster::SearchRequest request,
     cluster::SearchResponse response;
     response.read_index = index;
     response.results.reserve(r.queries.size());
-    shard::ReadLimits limits = {.bytes_max = bytes_max};
+    shard::ReadLimits limits = {.bytes_max = bytes_max,
+                                .shard_count = std::max(hosted.collection->shard_count, 1u)};
     MemoryCharge memory;
     const bool has_explain =
         std::any_of(r.queries.begin(), r.queries.end(),

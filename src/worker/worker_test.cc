@@ -50,6 +50,27 @@ TEST_F(WorkerTest, WritesAreImmediatelyReadable) {
   EXPECT_EQ(*Count(16), 3u);
 }
 
+TEST_F(WorkerTest, OnlyTheShardsOfASmallCollectionAreScanned) {
+  cluster::CollectionInfo large = Collection("large", {32});
+  large.config.shard_count = 128;  // The other shards are on other workers.
+  StartWith({Collection("small", {16}), large});
+  std::vector<Point> points;
+  for (uint64_t id = 0; id < 1000; ++id) points.push_back(MakePoint(id));
+  ASSERT_TRUE(Upsert(16, points).ok());
+  ASSERT_TRUE(Upsert(32, points).ok());
+  const auto plan_of = [&](uint64_t shard) {
+    SearchQuery query;
+    query.vector = {0, 2, 0, 1};
+    query.k = 3;
+    query.params.set_ef(8);
+    query.params.set_explain(true);
+    const auto found = Search({RouteTo(shard), {}, std::vector<SearchQuery>{query}, {}});
+    return found.ok() ? found->explanations.at(0).plan : found.status().ToString();
+  };
+  EXPECT_TRUE(WaitUntil([&] { return plan_of(32) == "hnsw"; })) << plan_of(32);
+  EXPECT_EQ(plan_of(16), "scan");
+}
+
 // Covers every consistency level, with and without an immediately available read index.
 TEST_F(WorkerTest, ReadsSatisfyTheirConsistencyLevel) {
   StartWith({Collection("a", {16})});

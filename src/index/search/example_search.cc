@@ -97,11 +97,7 @@ class ExampleSearch {
     const uint64_t matches =
         std::min(options_.filter_count.value_or(stats.live_count), stats.live_count);
     if (matches == 0) return std::vector<ScoredHit>();
-    const IndexOptions& index_options = index_.options();
-    constexpr uint64_t kRowOverheadComponents = 128;
-    const bool is_small = matches * (index_options.dimension + kRowOverheadComponents) <=
-                          index_options.scanned_components_max;
-    if (is_small || options_.exact) {
+    if (options_.exact || IsSmallEnoughToScan(matches, index_.options(), options_)) {
       // Allow for vectors that were added after the count was read.
       constexpr uint64_t kCountSlack = 1'024;
       const auto count_max =
