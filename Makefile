@@ -111,9 +111,9 @@ compare: $(if $(VECTRON),,build) ## compare with Milvus, Weaviate and Qdrant; se
 	  $(if $(filter 1,$(RESUME)),--resume) $(if $(VECTRON),--binary "vectron=$(VECTRON)") \
 	  $(if $(WEAVIATE),--binary "weaviate=$(WEAVIATE)") $(if $(QDRANT),--binary "qdrant=$(QDRANT)") $(ARGS)
 
-compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into the docs
+compare-publish: ## copy the last comparison, or RESULTS=<results.json>, into the docs; MERGE=1 keeps other results
 	@scripts/compare-environment "$(COMPARE_TOOLS)"
-	@$(COMPARE_RUN) compare.report $(RESULTS)
+	@$(COMPARE_RUN) compare.report $(RESULTS) $(if $(filter 1,$(MERGE)),--merge)
 
 .PHONY: vectordbbench
 vectordbbench: $(if $(VECTRON),,build) ## run VectorDBBench on the TEXMEX data set in DATA=<directory>

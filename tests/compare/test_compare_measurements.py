@@ -10,7 +10,7 @@ from vectron_tools import texmex
 from vectron_tools.compare import CompareError, RequestError, dataset, plan
 from vectron_tools.compare.experiments import faults, operations, search
 from vectron_tools.compare.load import Load, Sample, summarize
-from vectron_tools.compare.results import Results
+from vectron_tools.compare.results import Results, merge
 from vectron_tools.compare.usage import generator_limited
 
 
@@ -185,6 +185,43 @@ def test_results_of_different_settings_are_never_mixed(tmp_path):
         Results(path, {"data": "b"}, resume=True)
     assert Results(path, {"data": "b"}, resume=False).status(cell) == "pending"
     assert cell.key in next(tmp_path.glob("results.*.json")).read_text()
+
+
+def test_loads_selects_ingestion_cells():
+    groups = plan.plan(
+        plan.PROFILES["full"], 7000, ["vectron"], ["ingestion"], ["single"], ["single"], ["1x100"]
+    )
+    assert [cell.key for (cell,) in groups] == ["ingestion-vectron-single-7000-1x100"]
+
+
+def make_run(path, date, statuses_by_clients, data="a"):
+    results = Results(path / f"{date}.json", {"data": data}, resume=False)
+    for clients, statuses in statuses_by_clients.items():
+        for system, status in zip(("vectron", "milvus"), statuses.split()):
+            results.record([plan.Cell("ingestion", system, clients=clients)], status)
+    return results.document | {"date": date}
+
+
+def test_merged_results_compare_systems_only_within_one_run(tmp_path):
+    older = make_run(tmp_path, "old", dict.fromkeys(range(1, 6), "ok ok"))
+    newer = make_run(
+        tmp_path,
+        "new",
+        {1: "ok ok", 2: "ok pending", 3: "ok skipped", 4: "ok", 6: "ok ok", 7: "ok failed"},
+    )
+    merged = merge(merge(older, newer), make_run(tmp_path, "newest", {8: "ok ok"}))
+    dates = {1: "new", 2: "old", 3: "old", 4: "old", 5: "old", 6: "new", 8: "newest"}
+    assert sorted((c["clients"], c["run"]["date"]) for c in merged["cells"].values()) == sorted(
+        [*dates.items()] * 2
+    )
+
+
+def test_merge_rejects_other_data_and_unfinished_runs(tmp_path):
+    older = make_run(tmp_path, "old", {1: "ok ok"})
+    with pytest.raises(CompareError, match="data was a, not b"):
+        merge(older, make_run(tmp_path, "new", {1: "ok ok"}, data="b"))
+    with pytest.raises(CompareError, match="nothing to merge"):
+        merge(older, make_run(tmp_path, "new", {1: "ok pending"}))
 
 
 def test_manifest_counts():

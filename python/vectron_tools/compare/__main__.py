@@ -1,5 +1,7 @@
 """Compares Vectron with Milvus, Weaviate and Qdrant, and writes results.json and report.html.
 
+A cell is one benchmark case: one experiment on one system with one set of parameters.
+
 Exit status: 0 if every cell was measured or skipped, 1 if a cell failed or was not reached or
 all were skipped, 2 for invalid input or a full disk, 130 if interrupted.
 """
@@ -87,8 +89,9 @@ def _parse_arguments():
     _add_list_option(group, "--experiments", plan.EXPERIMENTS, plan.EXPERIMENTS, "experiments")
     _add_list_option(group, "--topologies", plan.TOPOLOGIES, plan.TOPOLOGIES, "topologies")
     _add_list_option(
-        group, "--grid", plan.TOPOLOGIES, None, "topologies with the whole ingestion grid"
+        group, "--grid", plan.TOPOLOGIES, None, "topologies that run all ingestion loads"
     )
+    _add_list_option(group, "--loads", plan.LOADS, plan.LOADS, "ingestion clients x batch size")
     _add_list_option(
         group, "--quantize", ("weaviate", "qdrant"), [], "systems to run with 8-bit quantization"
     )
@@ -191,7 +194,7 @@ def _deployment(arguments, charts, cell):
     system = cell.system
     if system in arguments.address:
         if cell.experiment == "faults":
-            raise MissingDependency("a server given by its address cannot be killed")
+            raise MissingDependency("an existing server (--address) cannot be killed")
         return ExternalDeployment(*arguments.address[system])
     if arguments.kubernetes:
         flags = [f"--set={value}" for name, value in arguments.set if name == system]
@@ -242,6 +245,7 @@ def _compare(arguments):
         arguments.experiments,
         arguments.topologies,
         arguments.grid,
+        arguments.loads,
     )
     if not groups:
         raise CompareError("the selection contains no cells")

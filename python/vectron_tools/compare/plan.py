@@ -8,6 +8,7 @@ TOPOLOGIES = ("single", "cluster")
 FAULTS = ("control", "data")
 REFERENCE_LOAD = (8, 1000)  # clients and batch size of the load that precedes a search
 GRID = tuple(itertools.product((1, 8, 32), (100, 1000, 5000)))
+LOADS = tuple(f"{clients}x{batch}" for clients, batch in GRID)
 
 
 def _option(default, description):
@@ -19,7 +20,7 @@ class Profile:
     """The scale of a run. Each field is also a command-line option."""
 
     size: int = _option(50_000, "vectors for single-node search and the 8 x 1,000 ingestion")
-    grid_size: int = _option(10_000, "vectors for the ingestion grid")
+    grid_size: int = _option(10_000, "vectors for the other ingestion loads")
     cluster_size: int = _option(10_000, "vectors for cluster search and the 8 x 1,000 ingestion")
     fault_size: int = _option(3_000, "vectors loaded before faults are injected")
     queries: int = _option(500, "distinct queries")
@@ -75,18 +76,22 @@ class Cell:
     repetition: int = 1
 
     @property
+    def load(self):
+        return f"{self.clients}x{self.batch}"
+
+    @property
     def key(self):
         parts = [self.experiment, self.system]
         if self.experiment != "operations":
             parts += [self.topology, self.size]
         if self.experiment == "ingestion":
-            parts.append(f"{self.clients}x{self.batch}")
+            parts.append(self.load)
         if self.experiment == "faults":
             parts += [self.fault, self.repetition]
         return "-".join(map(str, parts))
 
 
-def plan(profile, vector_count, systems, experiments, topologies, grid_topologies):
+def plan(profile, vector_count, systems, experiments, topologies, grid_topologies, loads=LOADS):
     """Returns groups of cells; the cells of a group share one deployment.
 
     The systems' groups are interleaved, so drift in the machine's speed affects them equally. The
@@ -116,6 +121,8 @@ def plan(profile, vector_count, systems, experiments, topologies, grid_topologie
             yield [cell("ingestion", topology, profile.grid_size, *load)]
 
     def selected(cell):
+        if cell.experiment == "ingestion" and cell.load not in loads:
+            return False
         return cell.experiment in experiments and (
             cell.experiment == "operations" or cell.topology in topologies
         )

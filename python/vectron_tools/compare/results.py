@@ -1,5 +1,6 @@
-"""results.json: the settings of a run and the outcome of each cell."""
+"""results.json: the settings of a run and the outcome of each benchmark case (plan.Cell)."""
 
+import collections
 import dataclasses
 import datetime
 import json
@@ -8,6 +9,8 @@ import os
 from . import CompareError
 
 FORMAT = 1
+# Settings that the report states once for all cells, so merged runs must agree on them.
+_SHARED_SETTINGS = ("data", "target", "machine", "external", "quantized", "helm_values")
 
 
 def read(path):
@@ -19,6 +22,48 @@ def read(path):
     if not isinstance(document, dict) or document.get("format") != FORMAT:
         raise CompareError(f"{path} is not a results file of format {FORMAT}")
     return document
+
+
+def run_of(document, cell):
+    """Returns the "date" and "settings" of the run that measured `cell`."""
+    return cell.get("run") or {name: document[name] for name in ("date", "settings")}
+
+
+def _comparisons(document):
+    """Groups the cells that the report compares with each other: one experiment on all systems."""
+    groups = collections.defaultdict(dict)
+    for key, cell in document["cells"].items():
+        name = tuple(cell[f] for f in ("experiment", "topology", "size", "clients", "batch"))
+        groups[name][key] = cell | {"run": run_of(document, cell)}
+    return groups
+
+
+def merge(older, newer):
+    """Returns `older` with the comparisons that `newer` has finished added or replaced.
+
+    Systems are only ever compared within one run, because machines differ in speed. A comparison
+    is therefore taken from `newer` as a whole, and only if none of its cells failed or is pending
+    and it covers every system that it would replace. Raises CompareError if the runs used different
+    data or kinds of machine, or if `newer` contributes nothing.
+    """
+
+    def measured_systems(cells):
+        return {cell["system"] for cell in cells.values() if cell["status"] == "ok"}
+
+    for name in _SHARED_SETTINGS:
+        if (old := older["settings"].get(name)) != (new := newer["settings"].get(name)):
+            raise CompareError(f"cannot merge the runs: {name} was {old}, not {new}")
+    groups = _comparisons(older)
+    finished = {
+        name: cells
+        for name, cells in _comparisons(newer).items()
+        if all(cell["status"] in ("ok", "skipped") for cell in cells.values())
+        and measured_systems(cells) >= measured_systems(groups.get(name, {}))
+    }
+    if not finished:
+        raise CompareError("nothing to merge: no experiment was finished on all systems")
+    cells = {key: cell for group in (groups | finished).values() for key, cell in group.items()}
+    return newer | {"cells": cells}
 
 
 class Results:

@@ -14,10 +14,16 @@ def main():
     parser.add_argument(
         "results", nargs="?", type=pathlib.Path, default=BUILD_DIR / "compare" / "results.json"
     )
-    path = parser.parse_args().results
+    parser.add_argument(
+        "--merge", action="store_true", help="keep the published results that this run lacks"
+    )
+    arguments = parser.parse_args()
     try:
-        document = results.read(path)
-        write_html(document, path.with_name("report.html"))
+        document = results.read(arguments.results)
+        write_html(document, arguments.results.with_name("report.html"))
+        if arguments.merge:
+            published = results.read(ROOT / "docs" / "comparison" / "results.json")
+            document = results.merge(published, document)
         publish(document, ROOT)
     except (CompareError, OSError) as error:
         sys.exit(f"{parser.prog}: {error}")

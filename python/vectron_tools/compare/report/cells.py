@@ -1,4 +1,4 @@
-"""Selection and grouping of the cells in a results document."""
+"""Selection and grouping of the benchmark cases (plan.Cell) in a results document."""
 
 import collections
 import math

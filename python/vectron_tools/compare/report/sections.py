@@ -5,6 +5,7 @@ import math
 import statistics
 
 from .. import SYSTEMS
+from ..results import run_of
 from . import plots
 from .cells import (
     fault,
@@ -81,6 +82,15 @@ def _configurations(cells):
             for name, c in configurations.items()
         ]
     )
+
+
+def _dates(document, cells):
+    """Returns when `cells` were measured. Names the ingestion loads if their dates differ."""
+    by_date = group_by(cells, lambda cell: run_of(document, cell)["date"])
+    if len(by_date) == 1:
+        return f"Measured on {next(iter(by_date))}."
+    runs = (f"{date} ({', '.join(group_by(by_date[date], load))})" for date in sorted(by_date))
+    return f"Measured on {' and '.join(runs)}. Compare only figures of the same date."
 
 
 def _ingestion_rows(cells):
@@ -219,8 +229,9 @@ def summary(document, with_configurations=True):
     )
     conditions = "Counted from rendered Helm charts. The timed experiments were not run."
     if versions:
+        dates = sorted({run_of(document, c)["date"] for cells in versions.values() for c in cells})
         conditions = (
-            f"Measured on {document['date']} with {', '.join(versions)} on {settings['target']} "
+            f"Measured on {' and '.join(dates)} with {', '.join(versions)} on {settings['target']} "
             f"({settings['machine']}). Data: {html.escape(data['name'])}, {data['dimension']} "
             f"dimensions, {data['queries']:,} queries; each figure names how many of its "
             f"{data['vectors']:,} vectors were loaded. One node holds one replica; three nodes "
@@ -267,9 +278,10 @@ def _experiment(document, experiment, image_url):
             "Times run from the fault until requests neither fail nor stall: median (range). "
             "Observation ended after "
             "{stable_seconds:g} s without disruption, or as a timeout after {outage_seconds:g} s."
-        ).format(**document["settings"])
+        ).format(**run_of(document, cells[0])["settings"])
     for name, group in group_by(cells, scale).items():
-        yield from (f"#### {name.capitalize()}", _configurations(group), _table(list(rows(group))))
+        yield from (f"#### {name.capitalize()}", _dates(document, group), _configurations(group))
+        yield _table(list(rows(group)))
 
 
 def results(document, image_url):
